@@ -6,10 +6,10 @@ request has taken effect, so the next one starts immediately. After a coroutine,
 coroutine ends. So batches of an idempotent producer cannot be reordered, and a long poll does not block a heartbeat.
 Kafka starts no request until the previous response is sent. Where clients could notice the difference, this broker
 behaves like Kafka. For example, a batch for a partition with too few in-sync replicas is not rejected until the earlier
-batches of its connection have their responses.
+batches on the same connection have their responses.
 
 Besides Produce and Fetch, these requests have a fast path or a cache inside their general path: OffsetCommit,
 OffsetFetch, ConsumerGroupHeartbeat, Metadata, ListOffsets and ApiVersions. A follower's appends, coordinator writes and
-transaction markers have one too. When you change a general path, make sure that its fast path still gives the same
-results.
+transaction markers have a fast path too. When you change a general path, make sure that its fast path still gives the
+same results.
 """

@@ -1,9 +1,10 @@
 """The table of APIs: the node serves an API if and only if it is listed here.
 
 Each row gives the handler module (`broker.api.handlers.<name>`, imported on the first request), the listeners that
-serve the API, and the ACLs required on each. Rows may share a module: for requests that the active controller handles,
-brokers use `forwarded` and controllers use `controller_request`. Version ranges come from `protocol.apis`, up to the
-highest stable version. ApiVersions is derived from this table, so it advertises only supported versions.
+serve the API, and the ACLs required on each listener. Rows may share a module: for requests that the active controller
+handles, brokers use `forwarded` and controllers use `controller_request`. Version ranges come from `protocol.apis`, up
+to the highest stable version. The ApiVersions response is derived from this table, so it advertises only supported
+versions.
 """
 
 from __future__ import annotations
@@ -63,7 +64,7 @@ class Api:
     """The minimum version to advertise in ApiVersions, if it differs from the lowest supported version. Some clients
     work only if an older version is advertised."""
     cancel_on_disconnect: bool = False
-    """Whether a waiting request is cancelled when its client disconnects. This is set only for APIs that read."""
+    """Whether a waiting request is cancelled when its client disconnects. This is set only for read-only APIs."""
 
     @property
     def name(self) -> str:
@@ -80,7 +81,7 @@ class Api:
         return required
 
     def dispatcher_acls(self, kind: ListenerKind) -> tuple[RequiredAcl, ...]:
-        """Returns the ACLs to check before the handler runs."""
+        """Returns the ACLs that the dispatcher must check on this kind of listener before the handler runs."""
         is_checked_later = kind is ListenerKind.CONTROLLER and self.on_controller in BY_CONTROLLER
         return () if is_checked_later else self.required_acls(kind).whole
 
@@ -117,7 +118,9 @@ _ACT: Final = requires(of_cluster(Operation.CLUSTER_ACTION))
 _ALTER: Final = requires(of_cluster(Operation.ALTER))
 _DESCRIBE: Final = requires(of_cluster(Operation.DESCRIBE))
 _CREATE_TOKENS: Final = requires(each=[RequiredAcl(Operation.CREATE_TOKENS, ResourceType.USER)])
-"""The ACL requirement of CreateDelegationToken. It applies only if the sender requests a token for another user."""
+"""The ACL requirement of CreateDelegationToken. The ACL is needed only if the sender requests a token for
+another user.
+"""
 
 
 def _group(operation: Operation) -> RequiredAcl:
@@ -331,11 +334,11 @@ TABLE: Final = (
 )
 
 BACKUP_API: Final = Api(apis.BARNABAS_BACKUP, at_both(NOTHING, _ACT), on_controller="exchange_generations")
-"""The private BarnabasBackup API. It is not in `TABLE`, so that ApiVersions does not advertise it. A broker authorizes
-each call in the handler.
+"""The private BarnabasBackup API. It is not in `TABLE`, so that ApiVersions does not advertise it. On a broker, the
+handler checks the ACLs for each call.
 """
 
 
 def served_on(kind: ListenerKind) -> dict[int, Api]:
-    """Returns the APIs of one kind of listener, by key and sorted."""
+    """Returns the APIs that one kind of listener serves, by API key, in ascending order."""
     return {api.key: api for api in sorted(TABLE, key=lambda api: api.key) if api.served.at(kind) is not None}

@@ -1,12 +1,11 @@
 """Charges requests to client quotas, and computes the throttle time of responses.
 
 The response is sent immediately, and the connection starts no further request until the throttle time is over. The
-longest delay applies: that of the byte rate, of the request quota, or of the controller for a forwarded request.
-Requests between nodes are exempt.
+throttle time is the longest of three delays: one from the byte rate quota, one from the request quota, and one that the
+controller sets for a forwarded request. Requests between nodes are exempt.
 
 A request's time is its work on the event loop until the response is ready, so 100 % is one fully busy loop. Waiting and
-sending do not count. Decoding counts too. The exception is a request that is larger than `LONG_REQUEST_BYTES` and has
-no records, whose decoding is not counted.
+sending do not count. Decoding counts, unless the request is larger than `LONG_REQUEST_BYTES` and has no records.
 
 `Dispatcher` uses this module only while quotas are set. Counterpart: RequestHandlerHelper, and the throttling of
 Produce and Fetch in KafkaApis.
@@ -39,7 +38,7 @@ _FIELD: Final = "throttle_time_ms"
 
 
 class Charges(msgspec.Struct, eq=False):
-    """The quota accounting of one request."""
+    """Measures one request's bytes and processing time, and charges them to the client's quotas."""
 
     _quotas: NodeQuotas
     _monotonic: Callable[[], float]
@@ -61,7 +60,7 @@ class Charges(msgspec.Struct, eq=False):
         return (self._spent_s + working_s) * PERCENT
 
     def pause(self) -> None:
-        """Stops the timer while the request waits."""
+        """Stops counting the request's processing time, because the request is about to wait."""
         if self._begun_s is not None:
             self._spent_s += self._monotonic() - self._begun_s
             self._begun_s = None
@@ -70,7 +69,7 @@ class Charges(msgspec.Struct, eq=False):
         self._begun_s = self._monotonic()
 
     async def time(self, coroutine: Coroutine[Any, Any, T]) -> T:
-        """Runs the coroutine and counts only its time on the event loop."""
+        """Runs the coroutine, and adds its running time to the request's processing time. Waiting is not counted."""
         result: T = await _Timed(coroutine, self)
         return result
 
@@ -128,8 +127,8 @@ class Charges(msgspec.Struct, eq=False):
         )
 
     def charge_without_response(self) -> int:
-        """Charges a Produce request with acks=0, and returns the throttle time in ms. Only its bytes count, not its
-        time.
+        """Charges a Produce request with acks=0, and returns the throttle time in ms. Only the request's size is
+        charged, not its processing time.
         """
         self._quotas.record_exempt(self.spent_percent)
         return self._longest_throttle_ms((self._quotas.produce, self._charge_produce()))
@@ -138,7 +137,10 @@ class Charges(msgspec.Struct, eq=False):
         return self._quotas.produce.record(*self.client, self.produced_bytes)
 
     def _longest_throttle_ms(self, *pauses: tuple[Quota, int]) -> int:
-        """Returns the longest throttle time, and records it for the quota that caused it."""
+        """Returns the longest throttle time among `pauses`, which are (quota, time in ms) pairs.
+
+        The time is also recorded for the quota that caused it.
+        """
         quota, throttle_ms = max(pauses, key=lambda pause: pause[1])
         if throttle_ms:
             quota.throttled(*self.client, throttle_ms)

@@ -1,7 +1,7 @@
 """AddOffsetsToTxn (API key 25), versions 0-4: adds a group's offsets to a transaction.
 
-The coordinator adds the group's partition of `__consumer_offsets` like any other. Counterpart:
-KafkaApis.handleAddOffsetsToTxnRequest.
+The coordinator adds the group's partition of `__consumer_offsets` to the transaction, like any other partition.
+Counterpart: KafkaApis.handleAddOffsetsToTxnRequest.
 """
 
 from __future__ import annotations
@@ -19,7 +19,9 @@ from protocol.messages.add_offsets_to_txn import AddOffsetsToTxnRequest, AddOffs
 
 FENCED_VERSION: Final = 2
 CLIENT_VERSION: Final = 0
-"""The client transaction version passed to the coordinator. Producers that use version 2 do not send this request."""
+"""The client transaction version passed to the coordinator. Producers that use transaction version 2 do not send
+AddOffsetsToTxn.
+"""
 
 
 def handle(request: AddOffsetsToTxnRequest, context: RequestContext) -> ResultOrFuture[AddOffsetsToTxnResponse]:

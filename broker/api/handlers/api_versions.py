@@ -3,7 +3,7 @@
 `broker.api.dispatch` handles unknown versions. From version 3, the client sends its software name and version, which
 are validated (KIP-511). Before version 4, features with a minimum level of 0 are omitted, because those clients cannot
 parse them (KAFKA-17492). From version 5, a client may name the cluster and broker that it expects, and bootstraps again
-if it has reached another.
+if it has reached a different cluster or broker.
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ from protocol.features import supported_features
 from protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 
 _TELEMETRY: Final = (apis.GET_TELEMETRY_SUBSCRIPTIONS, apis.PUSH_TELEMETRY)
-"""The API keys for client metrics. They are not advertised while metrics are off, because clients would start pushing
-metrics.
+"""The API keys for client metrics (KIP-714). If the node exposes no metrics, these APIs are not advertised, so that
+clients do not start pushing metrics.
 """
 _SOFTWARE: Final = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?")
 

@@ -1,5 +1,6 @@
-"""BarnabasBackup (the private API) on a broker's listener. Each call has a tag, which selects the component that
-handles it.
+"""Handles BarnabasBackup, this broker's private API, on a broker listener.
+
+Each request carries one call. The call's tag names its type, and selects the component that handles it.
 
 Every call needs ClusterAction, except for the one that reads time series.
 """
@@ -15,7 +16,9 @@ from protocol.errors import ApiError, ErrorCode
 from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse, read_call_tag
 
 CLIENT_CALL_BYTES_MAX: Final = 1 << 16
-"""The maximum size of a call that is parsed before its sender is authorized."""
+"""The maximum size of a ReadSeries call to the private API. A larger call is parsed only if its sender has
+ClusterAction.
+"""
 
 _Handler = Callable[[NodeServices, bytes], Awaitable[bytes]]
 

@@ -39,7 +39,7 @@ Change = tuple[str, int, str | None]
 
 
 def levels(wanted: Sequence[str] | None) -> dict[str, str]:
-    """Returns the effective level of each requested logger, or of all for None."""
+    """Returns the effective log level of each logger in `wanted`, by name. If `wanted` is None, returns all loggers."""
     return {
         name: _NAMES.get(logs.level_of(_subsystem(name)), "FATAL")
         for name in (ROOT, *logs.SUBSYSTEMS)

@@ -16,7 +16,7 @@ NO_LEADER = -1
 
 
 def endpoint(image: MetadataImage, broker_id: int, listener_name: str) -> Endpoint | None:
-    """Returns where clients of the listener reach a broker, or None if it is unknown or has no such listener."""
+    """Returns a broker's endpoint for the named listener, or None if the broker is unknown or lacks that listener."""
     broker = image.cluster.brokers.get(broker_id)
     return None if broker is None else broker.listeners.get(listener_name)
 
@@ -24,7 +24,7 @@ def endpoint(image: MetadataImage, broker_id: int, listener_name: str) -> Endpoi
 def reachable_brokers(
     image: MetadataImage, listener_name: str, *, fenced: bool = False
 ) -> Iterator[tuple[BrokerRegistration, Endpoint]]:
-    """Yields the brokers that have the listener, sorted by id. Fenced brokers are included only on request."""
+    """Yields the brokers that have the listener, sorted by id. Fenced brokers are included only if `fenced` is True."""
     for broker_id in sorted(image.cluster.brokers):
         broker = image.cluster.brokers[broker_id]
         where = broker.listeners.get(listener_name)
@@ -43,7 +43,10 @@ def alive_replicas(image: MetadataImage, replicas: Sequence[int], listener_name:
 
 
 def offline_replicas(image: MetadataImage, partition: PartitionRegistration, listener_name: str) -> list[int]:
-    """Returns the replicas whose broker is gone, fenced or without the listener, or whose log directory has failed."""
+    """Returns the replicas whose broker is unregistered, is fenced or lacks the listener.
+
+    Replicas in a failed log directory are included too.
+    """
     offline = []
     for replica, directory in zip(partition.replicas, partition.directories, strict=True):
         broker = image.cluster.brokers.get(replica)

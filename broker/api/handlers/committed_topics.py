@@ -1,4 +1,4 @@
-"""Checks and resolves the topics of OffsetCommit and TxnOffsetCommit requests, given by name or by id.
+"""Checks and resolves the topics in OffsetCommit and TxnOffsetCommit requests. A topic is given by name or by id.
 
 Only offsets of existing partitions reach the coordinator.
 """
@@ -33,7 +33,7 @@ def split_committable(
     """Splits the topics of an offset commit into accepted and rejected ones.
 
     Returns the accepted topics, with both name and id filled in, and the rejected topics, each with its error code.
-    This modifies `topics`, because copying them is slow.
+    This modifies `topics`, because copying the topics is slow.
     """
     image = context.node.metadata.image.topics
     hidden: Container[str] = ()
@@ -77,7 +77,7 @@ def _names(topics: Sequence[Topic], image: TopicsImage, *, by_id: bool) -> list[
 
 
 def merge_results(refused: Sequence[TopicResult], committed: Sequence[TopicResult]) -> list[TopicResult]:
-    """Merges the local errors and the coordinator's results into one entry per topic."""
+    """Merges the handler's errors (`refused`) and the coordinator's results (`committed`) into one entry per topic."""
     topics: dict[tuple[Uuid, str], TopicResult] = {}
     for topic in chain(refused, committed):
         present = topics.setdefault((topic.topic_id, topic.name), topic)

@@ -1,8 +1,8 @@
 """The broker's validation of configuration changes, before the controller stores them.
 
-A change for one broker must be sent to that broker, because only it can validate the result. So this module checks the
-broker id. It also checks that this node could run with the changed broker settings or cluster default. Each resource is
-checked separately, and results are in request order. Counterpart: ConfigAdminManager.
+A change for one broker must be sent to that broker, because no other node can validate the resulting settings. So this
+module checks the broker id. It also checks that this node could run with the changed broker settings or cluster
+default. Each resource is checked separately, and results are in request order. Counterpart: ConfigAdminManager.
 """
 
 from __future__ import annotations
@@ -54,8 +54,9 @@ def alter(
 ) -> HandlerResult:
     """Handles a request to alter configurations, and returns a result for every resource.
 
-    Each resource is first passed to `handle_locally`, which raises ApiError if the change is invalid. If it returns
-    True, the change is complete. If it returns False, the change is forwarded to the controller.
+    Each resource is first passed to `handle_locally`, which raises ApiError if the change is invalid. If
+    `handle_locally` returns True, the change is complete. If it returns False, the change is forwarded to the
+    controller.
 
     Broker resources are authorized before they are validated. Validation opens the files that the settings name, so its
     errors could reveal information about those files.
@@ -81,8 +82,9 @@ def _authorize(resource: NamedResource, context: RequestContext) -> None:
 async def _alter_stores(
     request: Request, response: type[Response], handle_locally: Callable[[Any], bool], context: RequestContext
 ) -> Any:
-    """Handles a configuration change that names key stores or certificates: loads and checks them first, and then
-    continues with `_alter`.
+    """Handles a configuration change that names key stores or certificates.
+
+    These are loaded and checked first. Then `_alter` handles the request like any other.
     """
     problems: dict[int, ApiError] = {}
     for resource in request.resources:
@@ -139,8 +141,8 @@ def _split_resources(
 ) -> Generator[None, None, tuple[dict[int, ApiError | None], list[R]]]:
     """Runs `handle_locally` on each resource, and splits the resources by the outcome.
 
-    Returns a dict and a list. The dict has the resources that are finished: it maps the index in the request to an
-    error, or to None for success. The list has the resources that must go to the controller.
+    Returns a dict and a list. The dict has the resources that are finished: it maps each one's index in the request to
+    an error, or to None for success. The list has the resources that must go to the controller.
     """
     counts = Counter((resource.resource_type, resource.resource_name) for resource in resources)
     finished: dict[int, ApiError | None] = {}
@@ -162,7 +164,7 @@ def _split_resources(
 def _merge_results(
     request: Request, response: Response, finished: Mapping[int, ApiError | None]
 ) -> Generator[None, None, Response]:
-    """Merges the local results into the controller's response, in request order."""
+    """Adds the results that this broker produced itself (`finished`) to the controller's response, in request order."""
     stored = {(each.resource_type, each.resource_name): each for each in response.responses}
     responses = []
     for index, resource in enumerate(request.resources):
@@ -208,7 +210,7 @@ def stored_settings(name: str, context: RequestContext) -> dict[str, str]:
 def altered_settings(
     stored: Mapping[str, str], changes: Sequence[tuple[str, int, str | None]], cluster_default: Mapping[str, str]
 ) -> dict[str, str]:
-    """Returns a broker's settings after incremental changes, each of which is (name, operation, value)."""
+    """Returns a broker's dynamic settings after applying `changes`. Each change is (name, operation, value)."""
     settings = dict(stored)
     for name, operation, value in changes:
         current = settings.get(name, cluster_default.get(name))
@@ -229,7 +231,7 @@ def settings_after(resource: BrokerChange, stored: Mapping[str, str], context: R
 
 
 def check_broker(resource: BrokerChange, context: RequestContext) -> None:
-    """Raises ApiError if the settings are invalid for this broker, or as the cluster default."""
+    """Raises ApiError if a change would make this broker's settings, or the cluster's default settings, invalid."""
     name = resource.resource_name
     if name:
         check_own_id(name, context)

@@ -1,6 +1,7 @@
 """ConsumerGroupDescribe (API key 69), versions 0-1: consumer groups with their members and assignments (KIP-848).
 
-If the consumer protocol is disabled, DescribeGroups describes them. Counterpart: KafkaApis.handleConsumerGroupDescribe.
+If the consumer protocol is disabled, DescribeGroups describes these groups instead. Counterpart:
+KafkaApis.handleConsumerGroupDescribe.
 """
 
 from __future__ import annotations

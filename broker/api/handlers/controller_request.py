@@ -1,6 +1,6 @@
-"""Requests for the active controller on a controller listener, from brokers, controllers and admin tools.
+"""Handles the requests that brokers, controllers and admin tools send to the active controller's listener.
 
-A standby responds with NOT_CONTROLLER, and the sender looks up the active controller again. Counterpart:
+A standby controller responds with NOT_CONTROLLER, and the sender looks up the active controller again. Counterpart:
 ControllerApis.
 """
 

@@ -1,9 +1,9 @@
 """Authorization and error responses shared by the delegation token APIs.
 
 Unauthenticated clients, and clients that authenticated with a token, may not use these APIs (KIP-48). The active
-controller knows nothing about the client connection behind a forwarded request. It only checks again that the client
-did not authenticate with a token, and authorizes creating tokens for other users. Counterpart: allowTokenRequests of
-KafkaApis and ControllerApis.
+controller knows nothing about the client connection behind a forwarded request. The controller checks only two things:
+that the client did not authenticate with a token, and that the client may create any token that it requests for another
+user. Counterpart: allowTokenRequests of KafkaApis and ControllerApis.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ def may_ask(context: AnyContext) -> bool:
 def refusal(request: TokenRequest, version: int, origin: Origin, authorizer: Authorizer | None) -> Message | None:
     """Checks whether the sender may make a delegation token request.
 
-    Returns the error response if not, or None if the request may go on to the active controller.
+    Returns an error response if the request is not allowed, or None if the request may go on to the active controller.
     """
     if origin.is_by_token:
         return not_allowed(request, version, origin)

@@ -1,9 +1,9 @@
 """DeleteRecords (API key 21), versions 0-2: advances the log start offsets of partitions (KIP-107).
 
 Offset -1 means the high watermark. The response is sent when the new start offset is on disk here and every other live
-replica has it, or with REQUEST_TIMED_OUT. The next retention run deletes the segments below it. Internal and
-compact-only topics are rejected. Counterpart: ReplicaManager.deleteRecords, Partition.deleteRecordsOnLeader,
-DelayedDeleteRecords; Kafka checkpoints the offset within a minute.
+replica has it, or with REQUEST_TIMED_OUT. The next retention run deletes the segments below the new start offset.
+Internal and compact-only topics are rejected. Counterpart: ReplicaManager.deleteRecords,
+Partition.deleteRecordsOnLeader, DelayedDeleteRecords; Kafka checkpoints the offset within a minute.
 """
 
 from __future__ import annotations
@@ -68,7 +68,9 @@ def handle(request: DeleteRecordsRequest, context: RequestContext) -> HandlerRes
 
 
 def _requested_offsets(request: DeleteRecordsRequest) -> dict[str, dict[int, int]]:
-    """Returns offsets by topic and partition. For duplicates the last entry wins."""
+    """Returns the requested log start offsets, by topic and partition. For a duplicate partition, the last
+    entry wins.
+    """
     requested: dict[str, dict[int, int]] = {}
     for topic in request.topics:
         for each in topic.partitions:
@@ -136,7 +138,9 @@ async def _finish_later(
 def _finish(
     deletions: list[_Deletion], timeout_ms: int, response: DeleteRecordsResponse, context: RequestContext
 ) -> HandlerResult:
-    """Responds once the new start offsets are on disk here and every other live replica has them."""
+    """Responds once this broker has written the new log start offsets to disk, and all other live replicas have
+    them.
+    """
     made = [deletion for deletion in deletions if deletion.offset is not None]
     if not made:
         return response

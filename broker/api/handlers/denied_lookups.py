@@ -20,8 +20,8 @@ def assess_denied_lookup(context: RequestContext, resource: ResourceType, names:
     """Marks a denied Metadata or FindCoordinator lookup as harmless, if the same connection produces or fetches
     records.
 
-    The authorizer has already recorded a denial for each of `names`. If there are very many names, it has recorded only
-    the first ones in sorted order, so only those are marked.
+    The authorizer has already recorded a denial for each of `names`. If there are very many names, the authorizer has
+    recorded only the first names in sorted order, so only those denials are marked.
     """
     if not context.connection.uses_records:
         context.connection.watch_for_records()

@@ -37,7 +37,7 @@ def handle(request: DescribeAclsRequest, context: AnyContext) -> HandlerResult:
 
 
 async def _respond_in_slices(acls: Iterable[Entry], wanted: AclFilter, context: AnyContext) -> EncodedResponse:
-    """Filters many ACLs in time slices."""
+    """Builds the DescribeAcls response for a large number of ACLs, yielding to the event loop between time slices."""
     found: dict[Pattern, list[Acl]] = {}
     for some in portions(acls, ACLS_AT_ONCE):
         for _, acl in wanted.select(some):

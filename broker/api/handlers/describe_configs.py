@@ -1,9 +1,10 @@
 """DescribeConfigs (API key 32), versions 1-4: the settings of topics, this broker, the cluster default, groups, client
 metrics subscriptions and loggers.
 
-Every key is returned with its source, and on request with its synonyms in order of precedence and its documentation.
-Sensitive values are omitted. A broker describes only itself, so clients must ask each one. `node_status.py` adds
-its private keys. Counterpart: ConfigHelper (KIP-133, KIP-226, KIP-1142).
+Every key is returned with its source. On request, the response also has the key's documentation, and its synonyms in
+order of precedence. Sensitive values are omitted. A broker describes only itself, so clients must ask each one.
+`node_status.py` adds private keys that report the node's status. Counterpart: ConfigHelper (KIP-133, KIP-226,
+KIP-1142).
 """
 
 from __future__ import annotations
@@ -146,7 +147,9 @@ def _describe_public(status: Status[Any], request: DescribeConfigsRequest, conte
 
 
 def _is_allowed_alone(resource: Resource, status: Status[Any] | None, context: AnyContext) -> bool:
-    """Whether the sender may read a node status although it lacks the DescribeConfigs permission.
+    """Whether a sender without the DescribeConfigs permission may read a node status.
+
+    A node status is a private DescribeConfigs key that reports the node's state.
 
     Some statuses require only Describe on the cluster. That permission is enough if the status is the only key in the
     request.

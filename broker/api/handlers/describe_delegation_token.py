@@ -1,6 +1,7 @@
 """DescribeDelegationToken (API key 41), versions 1-3: the tokens of some owners, or all that the sender may see.
 
-Only brokers serve it; Kafka's controllers advertise it but fail. Counterpart: KafkaApis.handleDescribeTokensRequest.
+Only brokers serve this API. Kafka's controllers advertise it, but fail its requests. Counterpart:
+KafkaApis.handleDescribeTokensRequest.
 """
 
 from __future__ import annotations

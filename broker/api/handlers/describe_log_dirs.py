@@ -1,8 +1,8 @@
 """DescribeLogDirs (API key 35), versions 1-5: this broker's log directories, with the sizes of their partitions.
 
-A null topic list requests all partitions. Every directory is listed, an offline one with KAFKA_STORAGE_ERROR. Version 4
-adds the volume's total and usable bytes (KIP-827), and version 5 marks cordoned directories (KIP-1066). Counterpart:
-ReplicaManager.describeLogDirs (KIP-113).
+A null topic list requests all partitions. Every directory is listed, and an offline directory has the error
+KAFKA_STORAGE_ERROR. Version 4 adds the volume's total and usable bytes (KIP-827), and version 5 marks cordoned
+directories (KIP-1066). Counterpart: ReplicaManager.describeLogDirs (KIP-113).
 """
 
 from __future__ import annotations
@@ -85,7 +85,7 @@ def _lag(log: Log, replicas: ReplicaManager, *, is_future: bool) -> int:
     """Returns a log's offset lag for DescribeLogDirs.
 
     Normally this is how far the log end is behind the high watermark. A future log is the new copy of a partition that
-    is moving to another directory. Its lag is how far it is behind the original log.
+    is moving to another directory. The lag of a future log is how far it is behind the original log.
     """
     replica = replicas.find(*log.topic_partition)
     if replica is None:

@@ -72,7 +72,10 @@ async def _group(requested: GroupRequest, context: RequestContext) -> Group:
 
 
 async def _all_topics(group_id: str, context: RequestContext) -> dict[str, list[int]]:
-    """Returns the share group's initialized partitions by topic, without topics that the sender may not describe."""
+    """Returns the partitions in which the share group has share state, by topic.
+
+    Topics that the sender may not describe are left out.
+    """
     topics: dict[str, list[int]] = {}
     for key in await context.node.groups.share.initialized(group_id):
         name = context.node.groups.topics.name_of(key.topic_id)

@@ -1,7 +1,7 @@
 """DescribeTopicPartitions (API key 75), version 0: topics and their partitions, with pagination (KIP-966).
 
 Topics are sorted by name. A page ends at the request's partition limit or `max.request.partition.size.limit`, possibly
-within a topic, and its cursor names the next partition. An empty topic list requests all topics.
+within a topic. The response's cursor names the next partition. An empty topic list requests all topics.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
 """DescribeUserScramCredentials (API key 50), version 0: the SCRAM users, with their iteration counts.
 
-Only brokers serve it; Kafka's controllers advertise it but fail. Counterpart: ScramImage.describe (KIP-554).
+Only brokers serve this API. Kafka's controllers advertise it, but fail its requests. Counterpart: ScramImage.describe
+(KIP-554).
 """
 
 from __future__ import annotations

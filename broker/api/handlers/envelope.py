@@ -1,7 +1,8 @@
-"""Envelope (API key 58), version 0: a client request forwarded by a broker, handled as if it had come directly.
+"""Envelope (API key 58), version 0: a client request forwarded by a broker, which the controller handles as if it had
+come directly.
 
 Only forwardable APIs are accepted. If the inner response says that this controller is not active, the envelope itself
-fails with NOT_CONTROLLER, so that the broker retries at the active one. Counterpart:
+fails with NOT_CONTROLLER, so that the broker retries at the active controller. Counterpart:
 EnvelopeUtils.handleEnvelopeRequest, RequestChannel.Request.shouldReturnNotController (KIP-590).
 """
 
@@ -48,8 +49,8 @@ async def handle(request: EnvelopeRequest, context: ControllerContext) -> asynci
 
 
 def _refusal(forwarded: ForwardedRequest, context: ControllerContext) -> Message | None:
-    """Returns the error response if a forwarded delegation token request is not allowed, otherwise None. The
-    controller's check is authoritative.
+    """Returns the error response if a forwarded delegation token request is not allowed, otherwise None. The forwarding
+    broker has made the same check, but the controller does not rely on that.
     """
     if forwarded.request.SPEC.key not in TOKEN_APIS:
         return None

@@ -1,5 +1,6 @@
-"""Handles BarnabasBackup on a controller listener, where two nodes exchange their generations. A generation is the id
-of the restore that a node's data comes from.
+"""Handles the private BarnabasBackup API on a controller listener, where two nodes exchange their generations.
+
+A node's generation is the id of the restore from backup that created the node's data.
 """
 
 from __future__ import annotations

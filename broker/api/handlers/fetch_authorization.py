@@ -22,8 +22,8 @@ def identify_reader(session: FetchSession, params: FetchParams, context: Request
     """Makes a fetch session check all its partitions again if the sender, the ACLs or the fetch parameters have
     changed.
 
-    A fetch normally neither reads nor authorizes the session's idle partitions. So without this, an idle partition
-    would not be checked against a new ACL, for example.
+    A fetch normally neither reads nor authorizes the session's idle partitions. So without this function, an idle
+    partition would not be checked against a new ACL, for example.
     """
     authorizer = context.node.authorizer
     connection = context.connection
@@ -35,7 +35,9 @@ def identify_reader(session: FetchSession, params: FetchParams, context: Request
 
 
 def authorize_session(session: FetchContext, context: RequestContext, *, is_follower: bool) -> FetchContext:
-    """Restricts the session to readable partitions. A sender that claims to be a replica needs ClusterAction."""
+    """Restricts a fetch to the partitions that the sender is authorized to read. A sender that claims to be a replica
+    needs ClusterAction.
+    """
     if is_follower:
         if context.authorize(Operation.CLUSTER_ACTION, ResourceType.CLUSTER):
             return session
@@ -46,7 +48,9 @@ def authorize_session(session: FetchContext, context: RequestContext, *, is_foll
 
 
 class _AuthorizedFetchContext(FetchContext):
-    """A fetch context that reads only the authorized partitions. The others get an error and stay in the session."""
+    """A fetch context that reads only the authorized partitions. The unauthorized partitions get an error, but stay in
+    the fetch session.
+    """
 
     __slots__ = ("_refused", "_whole")
 

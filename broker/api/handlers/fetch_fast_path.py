@@ -3,8 +3,8 @@
 It handles two kinds of request: a consumer's fetch without a session (`fetch_without_session.py`), and an incremental
 fetch in the session of a consumer or an in-sync follower. This broker must lead the partitions, and the read must not
 have to wait for the disk. `read_fetch` parses the request and `write_fetched` encodes the response. The fast path
-reports no errors: it hands over to `fetch.py`, which handles the whole request, or only the read if the session has
-already been updated.
+reports no errors, but hands over to the general path in `fetch.py`. Normally the general path then handles the whole
+request. If the fetch session has already been updated, the general path only reads the partitions.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ if TYPE_CHECKING:
 _ASKED: Final = attrgetter(
     "key", "current_leader_epoch", "fetch_offset", "log_start_offset", "max_bytes", "last_fetched_epoch"
 )
-"""Converts a session's partition to the `Asked` tuple of the fast path."""
+"""Converts a fetch session's partition to an `Asked` tuple, the fast path's form of a requested partition."""
 
 Read = Callable[[FetchContext, FetchParams, RequestContext, bool], HandlerResult]
 """A function that hands a fetch over to the general path, which then reads the partitions. The boolean argument is True
@@ -54,8 +54,10 @@ if the fetch may still wait for data, and False if it has already waited.
 
 
 def try_fetch(handle: Handle, read: Read, frame: Frame, context: RequestContext) -> Result:
-    """Serves a Fetch request on the fast path, or returns None if it needs the general path. `handle` and `read` are
-    the general path's functions, for a fetch that has to continue there.
+    """Serves a Fetch request on the fast path, or returns None if the request needs the general path.
+
+    A fetch may also have to switch to the general path later. This function then calls `handle` to handle the whole
+    request there, or `read` to only read the partitions.
     """
     request = _native.read_fetch(frame)
     if request is None:

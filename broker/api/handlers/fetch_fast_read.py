@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 FLEXIBLE_VERSION: Final = 12
 TOPIC_ID_VERSION: Final = 13
 READ_AT_ONCE: Final = 200
-"""The maximum number of partitions read in one loop iteration."""
+"""The maximum number of partitions that a fetch reads in one iteration of the event loop."""
 
 Result: TypeAlias = "HandlerResult | Parts"
 
@@ -92,8 +92,8 @@ def _read_older(
 ) -> tuple[File, int, int, Buffer | None] | None:
     """Reads batches from an older part of the log, so that a lagging consumer can stay on the fast path.
 
-    The result has the same format as that of `Log.read_recent`. It is None if the read needs the general path, for
-    example because it would wait for the disk.
+    The result has the same format as that of `Log.read_recent`. The result is None if the read needs the general path,
+    for example because it would wait for the disk.
     """
     try:
         found = log.read(offset, max_bytes, max_offset=end_offset, min_one_batch=False, wait=False)
@@ -105,7 +105,7 @@ def _read_older(
 
 
 def charge_fetch(charges: Charges, fetched: Iterable[Fetched], params: FetchParams, context: RequestContext) -> int:
-    """Charges the consumer's quotas, and returns the throttle time in ms."""
+    """Charges the fetched bytes to the consumer's quotas, and returns the throttle time in ms."""
 
     def response_size() -> int:
         version = context.api_version

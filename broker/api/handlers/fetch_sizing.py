@@ -14,8 +14,8 @@ from protocol.errors import ErrorCode
 def limit_to_link(max_bytes: int, min_bytes: int, context: RequestContext) -> int:
     """Returns `max_bytes`, lowered to the response size that the consumer's network link can carry.
 
-    Only connections from distant consumers have such a limit. It is never less than twice `min_bytes`: a response holds
-    only whole batches, so it needs extra room to reach `min_bytes`.
+    Only connections from distant consumers have such a limit. The limit is never less than twice `min_bytes`: a
+    response holds only whole batches, so it needs extra room to reach `min_bytes`.
     """
     connection = context.connection
     if connection.is_near or not context.node.config.barnabas_fetch_link_sizing_enable:
@@ -36,7 +36,9 @@ def limit_to_link(max_bytes: int, min_bytes: int, context: RequestContext) -> in
 
 
 class RoundRobinFetchContext(FetchContext):
-    """A context for sessionless fetches that reads the longest-waiting partitions first, as a session does.
+    """A context for sessionless fetches that rotates the order in which partitions are read, as a fetch session does.
+
+    The partitions that have waited longest to be served are read first.
 
     A consumer without a session may always list its partitions in the same order, because it expects the response to
     have room for all of them. If responses are limited in size, the last partitions would then never be read. The

@@ -31,17 +31,17 @@ if TYPE_CHECKING:
 
 
 IDLE_FROM: Final = 8
-"""Responses for idle partitions are cached only if a fetch has at least this many partitions. For a smaller fetch, it
-is cheaper to read every partition each time.
+"""The minimum number of partitions in a fetch for which the responses of idle partitions (those without new records)
+are cached. For a smaller fetch, it is cheaper to read every partition each time.
 """
 PARTITIONS_MAX: Final = 10_000
-"""The most partitions in a request on this fast path. A larger request would block the event loop, so the general path
-reads it in slices.
+"""The maximum number of partitions in a request on this fast path. A larger request would block the event loop, so the
+general path reads it in slices.
 """
 
 _KEY: Final = itemgetter(0)
 _SIZE: Final = 5
-"""The position of the record bytes' size in a `Fetched` tuple."""
+"""The index of the item in a `Fetched` tuple that holds the size of the records in bytes."""
 
 Handle = Callable[[FetchRequest, RequestContext], HandlerResult]
 
@@ -51,15 +51,18 @@ class _ReadResult(msgspec.Struct, gc=False):
     """The results for all partitions, in the order of the request."""
     active: list[Asked]
     found: dict[Replica, Fetched]
-    """The read results of the partitions in `active`, keyed by replica, in the order of `active`."""
+    """The read result of each partition in the field `active`, by replica and in the same order. Partitions that are in
+    the cache of idle partitions are left out.
+    """
     size: int
 
 
 def fetch_without_session(
     handle: Handle, frame: Frame, asked: list[Asked], params: FetchParams, context: RequestContext
 ) -> Result:
-    """Serves a consumer's sessionless Fetch on the fast path, or returns None if it needs the general path. `handle` is
-    the general handler, for a fetch that needs it after waiting.
+    """Serves a consumer's sessionless Fetch on the fast path, or returns None if the fetch needs the general path.
+
+    `handle` is the general path's handler. It is called if the fetch waits for data and then needs the general path.
     """
     if not 0 < len(asked) <= PARTITIONS_MAX or len({*map(_KEY, asked)}) < len(asked):  # A partition is named twice.
         return None
@@ -93,7 +96,7 @@ def fetch_without_session(
 
 
 def _find_idle_responses(params: FetchParams, context: RequestContext) -> IdleResponses | None:
-    """Returns the connection's cache of responses for idle partitions.
+    """Returns the connection's cache of fetch responses for idle partitions, which have no new records.
 
     Returns None if an earlier fetch on the connection is still using the cache.
     """

@@ -79,7 +79,7 @@ def handle(request: FindCoordinatorRequest, context: RequestContext) -> HandlerR
 async def _respond_after_topic_creation(
     request: FindCoordinatorRequest, refused: frozenset[str], context: RequestContext
 ) -> FindCoordinatorResponse:
-    """Responds once the coordinators exist, or after a timeout."""
+    """Creates the coordinators' internal topic, and responds once that topic is available or after a timeout."""
     topic = _TOPICS[request.key_type]
     context.node.auto_topics.create([topic])
     await context.node.auto_topics.until_served([topic])
@@ -87,7 +87,11 @@ async def _respond_after_topic_creation(
 
 
 def _denied_keys(key_type: int, keys: list[str], context: RequestContext) -> frozenset[str]:
-    """Returns the keys that are unauthorized, or that are not valid share partition keys."""
+    """Returns the requested coordinator keys that must be rejected.
+
+    A group id or transactional id is rejected if the sender may not describe it. A share partition key is rejected if
+    it is malformed, or if the request's version does not support such keys.
+    """
     if key_type != SHARE:
         return context.refused(Operation.DESCRIBE, _RESOURCES[key_type], keys, str)
     if context.api_version < SHARE_VERSION or not keys:

@@ -4,8 +4,8 @@ This broker requests cumulative counters, which Prometheus expects; Apache Kafka
 
 librdkafka shows its user a message when it is assigned a client instance id. That is rare with Apache Kafka, which
 assigns ids only if it has a metrics plug-in, but nearly every node here accepts metrics. To avoid the message,
-librdkafka gets no id until a subscription matches it. It repeats the request after each interval, with or without an
-id.
+librdkafka gets no id until a metrics subscription matches the client. The client repeats the request after each
+interval, with or without an id.
 
 Counterpart: ClientMetricsManager.processGetTelemetrySubscriptionRequest.
 """
@@ -55,14 +55,14 @@ def _is_librdkafka(attributes: Mapping[str, str]) -> bool:
 
 
 def telemetry_of(context: RequestContext) -> Telemetry:
-    """Returns the telemetry state. Raises ApiError if the node exposes no metrics."""
+    """Returns the node's state for client metrics (KIP-714). Raises ApiError if the node exposes no metrics."""
     if context.node.telemetry is None:
         raise ApiError(ErrorCode.UNSUPPORTED_VERSION, "This broker has no metrics endpoint (metrics.port).")
     return context.node.telemetry
 
 
 def attributes_of(context: RequestContext) -> dict[str, str]:
-    """Returns the client attributes that subscriptions can match."""
+    """Returns the sender's attributes, such as its client id, which client metrics subscriptions can match."""
     connection = context.connection
     return {
         "client_id": context.client_id or "",

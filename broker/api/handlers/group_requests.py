@@ -19,7 +19,10 @@ T = TypeVar("T")
 
 
 def client_of(context: RequestContext) -> ClientInfo:
-    """Returns the client's identity. The address is in Java's format, as in DescribeGroups and the group log."""
+    """Returns the sender's client id, address and API version, for the group coordinator.
+
+    The address is in Java's format, such as "/127.0.0.1", as in DescribeGroups and `__consumer_offsets`.
+    """
     return ClientInfo(context.client_id or "", f"/{java_address(context.connection.client_host)}", context.api_version)
 
 
@@ -39,7 +42,7 @@ def share_requests(context: RequestContext) -> ShareRequests:
 
 
 async def require_share_state_topic(context: RequestContext) -> None:
-    """Creates `__share_group_state` if it is missing. Raises ApiError with the reason if that fails."""
+    """Creates `__share_group_state` if it is missing. Raises ApiError with the reason if the creation fails."""
     topics = context.node.auto_topics
     if topics.serves(SHARE_STATE_TOPIC):
         return

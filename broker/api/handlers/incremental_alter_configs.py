@@ -1,7 +1,7 @@
 """IncrementalAlterConfigs (API key 44), versions 0-1: set, delete, append to and subtract from configurations.
 
 After local validation (`config_changes`), the controller stores changes for topics, brokers, groups and client metrics.
-Log levels are changed here and not stored. Counterpart: ConfigAdminManager (KIP-339, KIP-412).
+Log levels are changed on this node only, and are not stored. Counterpart: ConfigAdminManager (KIP-339, KIP-412).
 """
 
 from __future__ import annotations

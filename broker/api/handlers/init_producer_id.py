@@ -1,8 +1,8 @@
 """InitProducerId (API key 22), versions 0-5: a producer id and epoch for an idempotent or transactional producer.
 
-Without a transactional id, every request gets a new id at epoch 0, and Write permission on any topic is enough. With
-one, the coordinator assigns the epoch: it starts at 0, and each bump fences the previous producer after aborting its
-open transaction.
+Without a transactional id, every request gets a new id at epoch 0, and Write permission on any topic is enough. With a
+transactional id, the coordinator assigns the epoch, starting at 0. Each bump of the epoch fences the previous producer,
+after that producer's open transaction is aborted.
 
 Counterpart: KafkaApis.handleInitProducerIdRequest (KIP-98, KIP-360).
 """
@@ -62,13 +62,13 @@ async def _wait(context: RequestContext) -> InitProducerIdResponse:
 async def _begin_first(
     request: InitProducerIdRequest, context: RequestContext
 ) -> ResultOrFuture[InitProducerIdResponse]:
-    """Initializes a transactional producer, after two waits.
+    """Handles InitProducerId for a transactional producer when this broker is not ready for it yet.
 
-    First it waits until this broker's metadata has `__transaction_state`, which may have just been created. Then it
-    waits until this broker has producer ids to hand out.
+    First this function waits until the broker's metadata has `__transaction_state`, which may have just been created.
+    Then it waits until the broker has producer ids to hand out.
 
     If the second wait times out, the request continues anyway, because most transactional ids already have a producer
-    id. It fails only if it does need a new id.
+    id. The request fails only if it needs a new producer id.
     """
     await context.node.auto_topics.until_served([TRANSACTION_STATE_TOPIC], is_known_elsewhere=True)
     try:

@@ -1,6 +1,6 @@
 """Leader hints for clients that sent a request to the wrong broker (KIP-951).
 
-`Leaders` collects the leaders of one response, so that each endpoint is listed once.
+`Leaders` collects the partition leaders that one response names, so that each endpoint is listed once.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
 """LeaveGroup (API key 13), versions 0-5: members leave a classic group, or are removed by an administrator.
 
-Versions before 3 have one member, whose error is the top-level error. KIP-345, KIP-800.
+Before version 3, a request names one member, and the response's top-level error is that member's error. KIP-345,
+KIP-800.
 """
 
 from __future__ import annotations

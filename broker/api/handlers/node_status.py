@@ -38,7 +38,10 @@ _OPERATIONS: Final = {
 
 
 def find_only_status(keys: Sequence[str] | None) -> Status[Any] | None:
-    """Returns the node status that `keys` names, if `keys` has exactly one entry. Otherwise returns None."""
+    """Returns the node status that a DescribeConfigs request asks for, if `keys` names that status and nothing else.
+
+    Otherwise returns None.
+    """
     return _BY_KEY.get(keys[0]) if keys is not None and len(keys) == 1 else None
 
 
@@ -49,8 +52,8 @@ def has_access(access: Access, context: AnyContext) -> bool:
 def describe_statuses(keys: Sequence[str] | None, context: AnyContext) -> list[Config]:
     """Returns the DescribeConfigs entries of the node statuses that `keys` select. Raises ApiError.
 
-    The caller must already have authorized the request. That normally takes DescribeConfigs on the cluster. If the
-    request's only key is a status, the permission that this status requires is enough.
+    The caller must already have authorized the request. The sender normally needs DescribeConfigs on the cluster. If
+    the request asks for one status and nothing else, the sender needs only the permission that this status requires.
     """
     describe = partial(describe_status, context=context, reads_all_kinds=ALL_KINDS_KEY in (keys or ()))
     entries: dict[str, Config] = {}
@@ -70,8 +73,10 @@ def describe_statuses(keys: Sequence[str] | None, context: AnyContext) -> list[C
 
 
 def describe_status(status: Status[Any], context: AnyContext, *, reads_all_kinds: bool = False) -> list[Config]:
-    """Returns the DescribeConfigs entries for one status. The list is empty if this node has no such status, or nothing
-    to report in it. Raises ApiError.
+    """Returns the DescribeConfigs entries that report one kind of node status.
+
+    The list is empty if this node does not provide the status, or has nothing to report. Raises ApiError, for example
+    if the sender lacks a permission.
     """
     read = context.node.statuses.get(status)
     if read is None:
@@ -93,8 +98,8 @@ def describe_status(status: Status[Any], context: AnyContext, *, reads_all_kinds
 
 
 def _require_access(status: Status[Any], context: AnyContext) -> None:
-    """Raises ApiError if the status needs Alter on the cluster and the sender lacks it. The DescribeConfigs handler has
-    already checked the weaker permissions (Describe or DescribeConfigs).
+    """Raises ApiError if the status needs Alter on the cluster and the sender lacks that permission. The
+    DescribeConfigs handler has already checked the weaker permissions (Describe or DescribeConfigs).
     """
     if status.access is Access.ALTER:
         context.require(Operation.ALTER, ResourceType.CLUSTER)
@@ -103,7 +108,7 @@ def _require_access(status: Status[Any], context: AnyContext) -> None:
 def build_entry(status: Status[Any], key: str, value: Any) -> Config:
     """Encodes a status value as a read-only DescribeConfigs entry, which any Kafka client can read.
 
-    If the value is too long, `status.overflow` decides whether it is truncated or ApiError is raised.
+    If the value is too long, `status.overflow` decides whether this function truncates the value or raises ApiError.
     """
     data = value.encode(errors="backslashreplace") if isinstance(value, str) else to_json(value)
     if len(data) > STRING_BYTES_MAX:

@@ -1,4 +1,5 @@
-"""OffsetDelete (API key 47), version 0: deletes a group's offsets of unsubscribed topics (KIP-496).
+"""OffsetDelete (API key 47), version 0: deletes a group's offsets in topics that the group does not subscribe to
+(KIP-496).
 
 Counterpart: KafkaApis.handleOffsetDeleteRequest.
 """

@@ -53,7 +53,7 @@ def handle(request: OffsetFetchRequest, context: RequestContext) -> HandlerResul
 
 
 async def _handle_slowly(request: OffsetFetchRequest, context: RequestContext) -> EncodedResponse:
-    """Fetches many groups in time slices, because lag monitors request all groups every few seconds."""
+    """Fetches the offsets of many groups in time slices, because lag monitors request all groups every few seconds."""
     response = LongResponse(OffsetFetchResponse(), context.api_version, context.node.clock)
     for groups in slices(request.groups, GROUPS_AT_ONCE):
         responses = gather_results([_fetch(group, request.require_stable, context) for group in groups])

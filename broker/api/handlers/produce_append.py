@@ -1,4 +1,4 @@
-"""One partition's batch in a Produce request: validates it, appends or rejects it, and fills in its result.
+"""Handles one partition's batch in a Produce request: validates the batch, appends or rejects it, and sets the result.
 
 Validation needs no log state, so it can run on another thread. Counterpart: ReplicaManager.appendRecordsToLeader and
 LogAppendResult.
@@ -44,7 +44,7 @@ _NO_FAILURES: Final = frozenset(
         ErrorCode.KAFKA_STORAGE_ERROR,
     }
 )
-"""Errors that Kafka does not count as failed requests."""
+"""The Produce errors that Kafka's metrics do not count as failed requests."""
 _MAGIC: Final = 16
 _ATTRIBUTES_LOW_BYTE: Final = 22
 _TRANSACTIONAL: Final = 0x10
@@ -58,7 +58,7 @@ def operation_of(api_version: int) -> SupportedOperation:
 
 
 def has_transaction(records: Any) -> bool:
-    """Whether unvalidated records claim to be transactional."""
+    """Whether a batch has the transactional flag. The batch need not have been validated."""
     return bool(
         records is not None
         and len(records) > _ATTRIBUTES_LOW_BYTE
@@ -77,14 +77,16 @@ class PartitionAppend:
         self.batch: ValidatedAppend | None = None
         """The validated records; None before validation and after a rejection."""
         self.leader_epoch = NO_EPOCH
-        """The leader epoch of the append, if the response is delayed."""
+        """The leader epoch in which the batch was appended. It is set only if the response has to wait."""
         self.guard: VerificationGuard | None = None
         """A token that is passed to the log with the append. It proves that the transaction coordinator has confirmed
         that this partition is part of the transaction.
         """
         self.wait_queue: OffsetQueue | None = None
         self.wait_offset = 0
-        """The offset that must be reached before the response is sent. It applies only if `wait_queue` is set."""
+        """The offset up to which the log must be replicated or synced before the response is sent. It applies only if
+        `wait_queue` is set.
+        """
 
     @property
     def is_transactional(self) -> bool:
@@ -95,7 +97,8 @@ class PartitionAppend:
     def check(self, now_ms: int, allow_zstd: bool) -> bool:
         """Validates the records on the event loop.
 
-        Returns False if that would take too long, in which case the caller must run `check_fully` on another thread.
+        Returns False if the validation would block the loop for too long. The caller must then run `check_fully` on
+        another thread.
         """
         records, rules = self.records, self.replica.settings.rules_on_loop
         try:
@@ -109,7 +112,10 @@ class PartitionAppend:
         return True
 
     def check_fully(self, now_ms: int, allow_zstd: bool) -> None:
-        """Validates the records against the configured limits, on an executor."""
+        """Validates the records on a worker thread.
+
+        Unlike `check`, this allows the full configured size for decompressed records.
+        """
         rules = self.replica.settings.rules
         try:
             self.batch = prepare_append(self.records, rules, now_ms=now_ms, allow_zstd=allow_zstd)
@@ -119,7 +125,7 @@ class PartitionAppend:
     # Appending.
 
     def append(self, batch: ValidatedAppend, acks: int, now_ms: int) -> asyncio.Future[AppendResult] | None:
-        """Appends the batch. For a slow log directory, queues the append and returns its future."""
+        """Appends the batch. If the log directory is slow, queues the append instead and returns a future for it."""
         try:
             info = self.replica.append_or_enqueue(batch, acks, now_ms, guard=self.guard)
         except Exception as error:
@@ -133,7 +139,10 @@ class PartitionAppend:
         return None
 
     def appended(self, info: AppendInfo, acks: int) -> None:
-        """Fills in the result, and sets the offset to wait for, if any."""
+        """Fills in the partition's result after a successful append.
+
+        If the response must wait for replication or a sync, this also sets `wait_offset`.
+        """
         replica, response = self.replica, self.response
         response.base_offset = info.first_offset
         response.log_append_time_ms = info.log_append_time

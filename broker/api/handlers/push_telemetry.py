@@ -18,8 +18,9 @@ from protocol.messages.push_telemetry import PushTelemetryRequest, PushTelemetry
 from protocol.records.compression import DecompressionLimitError, decompress
 
 LANE: Final = "telemetry"
-"""The name of the executor queue in which client metrics are parsed. They have their own queue, so that they cannot
-delay other work."""
+"""The name of the executor queue in which client metrics are parsed. The parsing has its own queue, so that it cannot
+delay other work.
+"""
 _LABELS: Final = ("client_id", "client_instance_id", "client_software_name", "client_software_version")
 
 

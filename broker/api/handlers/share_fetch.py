@@ -1,8 +1,8 @@
 """ShareFetch (API key 78), versions 1-2: a member of a share group acknowledges records, and acquires the next ones.
 
-Both run concurrently, and the response waits for both. A request that renews locks or closes its session fetches
-nothing. A member that is over its quota still gets its records, which are already locked for it, and is throttled
-afterwards. Counterpart: KafkaApis.handleShareFetchRequest; KIP-932, KIP-1206, KIP-1222.
+The acknowledgements and the fetch run concurrently, and the response waits for both. A request that renews locks or
+closes its session fetches nothing. A member that is over its quota still gets its records, which are already locked for
+it, and is throttled afterwards. Counterpart: KafkaApis.handleShareFetchRequest; KIP-932, KIP-1206, KIP-1222.
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ def _check(request: ShareFetchRequest) -> None:
 def _refuse_after_wait(max_wait_ms: int) -> Deferred[ShareFetchResponse]:
     """Responds with SHARE_SESSION_LIMIT_REACHED, but only after `max_wait_ms`.
 
-    Members retry this error immediately, so without the delay they would retry in a tight loop.
+    Share consumers retry immediately after this error, so without the delay they would retry in a tight loop.
     """
     response: Deferred[ShareFetchResponse] = Deferred()
     refusal = ShareFetchResponse(error_code=ErrorCode.SHARE_SESSION_LIMIT_REACHED)
@@ -122,7 +122,11 @@ def _response(
 
 
 def _changed_partitions(session: ShareSession, fetch: ShareFetch) -> PartitionResponses:
-    """Returns the partitions that have records or errors, are new to the session, or have recovered from an error."""
+    """Returns the partitions to include in a ShareFetch response.
+
+    A partition is included if it has records or an error, is new to the share session, or has just recovered from an
+    error.
+    """
     fetch.result()  # Raises any error from the wait.
     responses, entries = fetch.responses, session.partitions
     for partition in fetch.partitions:

@@ -1,4 +1,5 @@
-"""The steps that ShareFetch and ShareAcknowledge have in common: their checks, and their acknowledgements.
+"""The steps that ShareFetch and ShareAcknowledge have in common: validating the request, and applying its
+acknowledgements.
 
 Counterpart: KafkaApis.handleAcknowledgements.
 """
@@ -43,7 +44,9 @@ def has_acknowledgements(request: ShareRequest) -> bool:
 
 
 def acknowledge(request: ShareRequest, session: ShareSession, context: RequestContext) -> Acknowledgements:
-    """Applies the acknowledgements of a request. If it is the session's final request, the session is then closed."""
+    """Applies the acknowledgements of a request. If the request is the last one of its share session, the session is
+    then closed.
+    """
     outcome, topics = Acknowledgements(), context.node.metadata.image.topics.by_id
     has_any = has_acknowledgements(request)
     for requested in request.topics if has_any or isinstance(request, ShareAcknowledgeRequest) else ():

@@ -16,7 +16,9 @@ from protocol.errors import ApiError, ErrorCode
 from protocol.messages.streams_group_describe import StreamsGroupDescribeRequest, StreamsGroupDescribeResponse
 
 DESCRIPTION_NOT_STORED: Final = 1
-"""The status that says that no topology description is stored. Kafka stores descriptions only with a plug-in."""
+"""The status code in a StreamsGroupDescribe response for a group that has no stored topology description. Kafka stores
+descriptions only with a plug-in.
+"""
 
 
 def handle(request: StreamsGroupDescribeRequest, context: RequestContext) -> HandlerResult:

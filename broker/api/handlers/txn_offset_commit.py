@@ -1,8 +1,8 @@
 """TxnOffsetCommit (API key 28), versions 0-6: commits a group's offsets as part of a transaction.
 
-The group's offsets partition must be in the transaction. Clients add it with AddOffsetsToTxn; from version 5 the group
-coordinator does (KIP-890). Topics are identified by id from version 6. Counterpart:
-KafkaApis.handleTxnOffsetCommitRequest; KIP-98, KIP-447.
+The group's partition of `__consumer_offsets` must be in the transaction. Before version 5, clients add that partition
+with AddOffsetsToTxn. From version 5, the group coordinator adds it (KIP-890). Topics are identified by id from version
+6. Counterpart: KafkaApis.handleTxnOffsetCommitRequest; KIP-98, KIP-447.
 """
 
 from __future__ import annotations
@@ -22,7 +22,9 @@ from protocol.errors import ErrorCode
 from protocol.messages.txn_offset_commit import TxnOffsetCommitRequest, TxnOffsetCommitResponse
 
 LOADING_VERSION: Final = 2
-"""The first version that may get COORDINATOR_LOAD_IN_PROGRESS. Older producers may crash on it (KAFKA-7296)."""
+"""The first TxnOffsetCommit version whose response may have COORDINATOR_LOAD_IN_PROGRESS. Older producers may crash on
+that error (KAFKA-7296).
+"""
 ABORTABLE_VERSION: Final = 4
 ADDING_VERSION: Final = 5
 TOPIC_ID_VERSION: Final = 6
@@ -73,7 +75,7 @@ def _operation(version: int) -> SupportedOperation:
 
 
 def _replace_later_errors(response: TxnOffsetCommitResponse, version: int) -> None:
-    """Replaces errors that producers of this version do not know."""
+    """Replaces each error code that producers with this request version do not know with an older code."""
     known = _KNOWN_ERRORS if version >= LOADING_VERSION else _KNOWN_ERRORS_BEFORE_LOADING
     for topic in response.topics:
         for partition in topic.partitions:
