@@ -27,7 +27,9 @@ RANKS: Final = {each: rank for rank, each in enumerate(BacklogKind)}
 
 class GroupPolicy(NamedTuple):
     limit_s: float
-    """How long the group's records may wait before it is reported. Infinite if reporting is turned off."""
+    """How long unread records may wait before the group is reported as having a backlog. Infinite if reporting is
+    turned off.
+    """
     has_own_limit: bool = False
     is_queue: bool = False
 
@@ -51,8 +53,8 @@ class BacklogTracker:
     def note_subscriptions(self, has_own_members: bool, thresholds: Thresholds, now_s: float) -> None:
         """Records whether only some of the group's members subscribe to the topic (`has_own_members`).
 
-        A change is stored only after it has lasted a while. The reason is rolling deployments: if the new version of an
-        application drops the topic, old and new members have different subscriptions for a short time.
+        A change of this flag is stored only after it has lasted a while. The reason is rolling deployments: if the new
+        version of an application drops the topic, old and new members have different subscriptions for a short time.
         """
         is_change = has_own_members != self.state.has_own_members
         self._subscriptions_changed_s = min(self._subscriptions_changed_s, now_s) if is_change else math.inf
@@ -63,10 +65,10 @@ class BacklogTracker:
     def update(
         self, positions: Mapping[int, Position], policy: GroupPolicy, thresholds: Thresholds, now_s: float, now_ms: int
     ) -> Verdict | None:
-        """Checks the group's partitions of this topic after a sample. Returns the worst problem found, such as a
-        stalled partition, or None.
+        """Checks the group's progress in one topic, after the offsets have been sampled. Returns the worst problem
+        found, such as a stalled partition, or None.
 
-        `thresholds` must be the cluster-wide ones. The group's own limit is in `policy`.
+        `thresholds` must have the cluster's lag limit, even if the group has its own. The group's limit is in `policy`.
         """
         is_steady = self.state.is_steady or self._count_activity(positions.values(), thresholds, now_s)
         self._is_limit_raised |= policy.limit_s > self._limit_s
@@ -146,7 +148,10 @@ def _find_stall(position: Position, known: Stall | None, limit_s: float, now_s: 
 
 
 def _measure_blocked_s(position: Position, now_s: float) -> float | None:
-    """Returns how long an open transaction has blocked the group at the last stable offset; None if none does."""
+    """Returns how long an open transaction has blocked the group at the partition's last stable offset.
+
+    Returns None if no transaction blocks the group.
+    """
     history = position.history
     if history.end is None or history.unstable is None or position.has_unread_offsets:
         return None

@@ -4,9 +4,9 @@ A committed offset below the log start offset does not prove a loss, because con
 deleted offsets count as lost only once the group's next commit is overdue, or if a commit jumps over them. Compaction
 is not counted, because it does not move the log start offset.
 
-If a group has no members, it is unknown whether a consumer ran between two commits. This module assumes that none did,
-and marks the loss as uncertain. A loss is also uncertain if a member may have fetched the records before they were
-deleted.
+If a group has no members, it is unknown whether a consumer ran between two commits. This module assumes that no
+consumer ran, and marks the loss as uncertain. A loss is also uncertain if a member may have fetched the records before
+they were deleted.
 """
 
 from __future__ import annotations
@@ -16,14 +16,18 @@ from typing import Final, NamedTuple
 import msgspec
 
 MARKERS_MAX: Final = 10
-"""Up to this many deleted, unread offsets are assumed to be transaction markers, and are not reported as lost.
+"""The maximum number of unread offsets that may be deleted without being reported as lost.
 
-They are reported anyway if a real record was found among them.
+Up to this number, the offsets are assumed to hold only transaction markers. They are still reported if a real record
+was found among them.
 """
 JUMP_STEPS: Final = 2
-"""The factor that tells whether a consumer has skipped deleted records, or had processed them before their deletion.
+"""The factor by which a commit must exceed the previous commit's advance to count as skipping deleted records. A
+smaller advance may mean that the consumer processed the records before their deletion.
+
 For example, the previous commit advanced by 100 offsets. With a factor of 2, a commit that passes more than 200 deleted
-offsets has skipped them."""
+offsets has skipped them.
+"""
 
 
 class Loss(NamedTuple):
@@ -33,7 +37,9 @@ class Loss(NamedTuple):
 
 class DeletedRecords(msgspec.Struct, eq=False, gc=False):
     lost: int = 0
-    """The number of deleted offsets that a commit has skipped, and that are not yet reported."""
+    """The number of offsets that a commit of the group has skipped because their records were deleted. This number is
+    reset to 0 when the loss is reported.
+    """
     is_lost_certain: bool = False
     pending: int = 0
     """The number of deleted offsets that the group has not committed. They are not counted as lost yet, because the
@@ -41,16 +47,22 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
     has_record: bool = False
     """Whether a real record, not just transaction markers, is known to be among the deleted offsets in `pending`."""
     has_record_without_members: bool = False
-    """Whether a real record among the pending offsets was deleted while the group had no members."""
+    """Whether a record that the group has not committed was deleted while the group had no members. Transaction markers
+    do not count.
+    """
     is_confirmed: bool = False
-    """Whether the previous sample, too, found offsets that were deleted but not committed. A loss is reported only
-    after two such samples. One is not enough, because Kafka Streams deletes records right after committing them."""
+    """Whether the previous sample also found deleted offsets that the group had not committed. A loss is reported only
+    after two such samples. One sample is not enough, because Kafka Streams deletes records right after committing them.
+    """
     pending_to: int = 0
     settled_to: int = 0
-    """The offset below which deletions need no more attention: they were already reported, or happened while the group
-    was not monitored."""
+    """The offset below which deleted records are no longer counted as lost. Those deletions were already reported, or
+    happened while the group was not monitored.
+    """
     step: int = 0
-    """How far the last commit advanced the offset. It is 0 if that commit brought the group to the end of the log."""
+    """The number of offsets by which the group's last commit advanced. It is 0 if the group had caught up with that
+    commit.
+    """
 
     def note_commit(self, before: int, after: int, start: int, *, is_behind: bool, had_members: bool) -> None:
         """Records that the committed offset moved from `before` to `after`. If the commit skipped deleted offsets, they
@@ -82,9 +94,9 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
             self.has_record_without_members |= is_readable and not has_members
 
     def skip_to(self, start: int) -> None:
-        """Accepts a new log start offset without counting the newly deleted records as a loss.
+        """Records a new log start offset without counting the newly deleted records as lost.
 
-        Use it, for example, for a group that is not being monitored. Offsets that are already in `pending` stay there.
+        This is used, for example, for a group that is not being monitored. Earlier deletions stay counted in `pending`.
         """
         self.is_confirmed = self.pending > 0
         self.settled_to = self.pending_to = max(start, self.pending_to)
@@ -94,7 +106,11 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
         self._settle(self.pending_to)
 
     def take(self, *, is_commit_overdue: bool, had_members: bool) -> Loss:
-        """Returns how many offsets were deleted unread since the last call, and whether that loss is certain."""
+        """Returns the number of offsets whose records were deleted before the group read them, counted since the last
+        call.
+
+        The result's `is_certain` is False if a consumer may have fetched the records before their deletion.
+        """
         lost, self.lost = self.lost, 0
         is_certain = lost > 0 and self.is_lost_certain
         if is_commit_overdue and self.is_confirmed and (self.has_record or self.pending > MARKERS_MAX):

@@ -27,14 +27,14 @@ class ExpiringOffsets:
         self._group_id = group_id
         self._shard = shard
         self._due_ms: dict[Key, int] = {}
-        """For each stalled partition, when its offset expires."""
+        """For each partition in which the group has stalled, the time at which the group's committed offset expires."""
         self._positions: Mapping[Key, Position] = {}
 
     def note_stalls(self, stalled: Collection[Key], list_positions: Callable[[], Mapping[Key, Position]]) -> None:
         """Records when the committed offset of each stalled partition will expire.
 
-        This replaces the times from the previous call. The exception is an offset that has disappeared meanwhile: its
-        time is kept for `take_expired`.
+        The expiry times from the previous call are replaced. But if an offset has disappeared meanwhile, its expiry
+        time is kept, so that `take_expired` can tell whether the offset expired or was deleted.
         """
         self._due_ms = {key: due_ms for key, due_ms in self._due_ms.items() if self._is_gone(key)}
         positions = list_positions() if stalled or self._due_ms else {}

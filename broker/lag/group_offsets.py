@@ -1,6 +1,6 @@
 """Reads the offsets, assignments and lag limits of groups from their coordinator.
 
-The coordinator's state may change between two steps of a generator.
+Some functions are generators. The coordinator's state may change while such a generator is paused.
 """
 
 from __future__ import annotations
@@ -31,12 +31,18 @@ if TYPE_CHECKING:
 NO_COMMIT: Final = -1
 QUEUE_TIMEOUT_S: Final = 5.0
 MEMBERS_COMPARED: Final = 32
-"""The most members whose subscriptions are compared, which bounds the cost of a sample."""
+"""The maximum number of a group's members whose subscriptions are compared, to find topics that only some members read.
+The limit bounds the cost of sampling the group's lag.
+"""
 CONSOLE_GROUPS: Final = ("console-consumer-", "console-share-consumer")
-"""The prefixes of the group ids of Kafka's console consumers. Closing one of them should raise no alarm."""
+"""The prefixes of the group ids of Kafka's console consumers. Closing a console consumer should not cause a lag
+alert.
+"""
 
 Key = tuple[TopicPartition, Uuid]
-"""A partition with its topic's id, so that a recreated topic begins a new history."""
+"""A partition and its topic's id. The id keeps the lag samples of a recreated topic apart from those of the deleted
+topic.
+"""
 TopicKey = tuple[str, Uuid]
 TopicOffsets = dict[TopicKey, dict[int, int]]
 """Offsets by topic and partition."""
@@ -48,13 +54,15 @@ def has_members(shard: GroupShard, group_id: str, topic: str) -> bool:
 
 
 def has_left_topic(shard: GroupShard, group_id: str, topic: str) -> bool:
-    """Whether a stable group no longer subscribes to a topic. False during a rebalance, when that is unknown."""
+    """Whether a stable group no longer subscribes to a topic. False during a rebalance, when the subscriptions are
+    unknown.
+    """
     group = shard.groups.get(group_id)
     return group is not None and group.state_name == "Stable" and not group.is_subscribed_to(topic)
 
 
 def find_partly_subscribed(shard: GroupShard, group_id: str) -> Collection[str] | None:
-    """Returns the topics to which some members subscribe, but not all. It is None unless the group is stable."""
+    """Returns the topics to which some members subscribe, but not all. Returns None unless the group is stable."""
     group = shard.groups.get(group_id)
     if group is None or group.state_name != "Stable":
         return None
@@ -86,7 +94,7 @@ def read_assignments(shard: GroupShard, group_id: str, image: MetadataImage) -> 
 def _decode_assignment(data: bytes) -> list[TopicPartition]:
     """Decodes a classic member's assignment.
 
-    Returns an empty list if the bytes are invalid, or are empty as during a rebalance.
+    Returns an empty list if the bytes are invalid or empty. They are empty during a rebalance.
     """
     try:
         assignment, _ = decode_versioned(ConsumerProtocolAssignment, data, allow_newer=True)
@@ -115,8 +123,8 @@ def find_expected(
 ) -> Iterator[tuple[TopicKey, dict[int, int]]]:
     """Yields the partitions in which a group is expected to commit, as (topic, {partition: NO_COMMIT}).
 
-    They include all partitions of the subscribed topics. They also include `earlier`, the partitions that were expected
-    at a previous sample, because a group forgets its subscriptions when its members crash.
+    The result has all partitions of the subscribed topics. It also has the partitions in `earlier`, in which a previous
+    sample expected commits. Those are included because a group forgets its subscriptions when its members crash.
     """
     topics = image.topics.by_name
     for name in sorted(_read_subscriptions(shard, group_id)):
@@ -141,9 +149,10 @@ def _read_subscriptions(shard: GroupShard, group_id: str) -> Collection[str]:
 async def read_queue(
     groups: GroupCoordinator, shard: GroupShard, group_id: str, image: MetadataImage
 ) -> TopicOffsets | None:
-    """Returns a share group's progress as if it were a committed offset per partition; None on failure.
+    """Returns a share group's progress in each partition as one offset, comparable to a committed offset.
 
-    Each offset is the group's start offset plus the number of later records that are already complete.
+    Each offset is the group's start offset plus the number of later records that need no further delivery. Returns None
+    if the share state cannot be read.
     """
     if (group := shard.share.groups.get(group_id)) is None:
         return {}

@@ -1,4 +1,4 @@
-"""Remembers when a partition's end reached each offset, in bounded memory. Does no I/O."""
+"""Remembers when a partition's end offset reached each value, using a bounded amount of memory. Does no I/O."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ NO_WAIT: Final = Age(0.0)
 
 
 class EndOffsetHistory:
-    """The times at which a partition's end offsets were first seen. They tell how long a record has been waiting to be
-    read.
+    """The times at which a partition's end offsets were first seen. These times tell how long a record has been waiting
+    to be read.
 
     Samples are thinned out to save memory. That can make a measured wait too short, but never too long.
     """
@@ -31,9 +31,11 @@ class EndOffsetHistory:
         self.start = 0
         """The log start offset."""
         self.failures = 0
-        """The number of failed samples since the last good one."""
+        """The number of consecutive failed attempts to read the partition's end offset."""
         self.unstable: EndOffsetHistory | None = None
-        """The history of the high watermark, while a transaction is open."""
+        """A second history, which tracks the high watermark instead of the last stable offset. It is None unless an
+        open transaction keeps the two apart.
+        """
 
     def __len__(self) -> int:
         return len(self._ends)
@@ -44,8 +46,10 @@ class EndOffsetHistory:
         return self._ends[-1] if self._ends and not self.failures else None
 
     def sample(self, end: int, high_watermark: int, lowest_commit: int, now_s: float) -> bool:
-        """Adds a sample of the partition. `end` is its last stable offset, and `lowest_commit` the lowest offset that
-        any group has committed in it.
+        """Records the partition's current end offsets.
+
+        `end` is the last stable offset. `lowest_commit` is the lowest offset that any group has committed in the
+        partition.
 
         Returns True if some group has unread records. The caller must then also update `start`, the log start offset.
         """
@@ -71,8 +75,7 @@ class EndOffsetHistory:
             self._downsample(now_s)
 
     def add_high_watermark(self, offset: int, now_s: float) -> None:
-        """Adds a sample of the high watermark. `offset` is the high watermark, and is kept only while it is above the
-        last stable offset.
+        """Records the partition's current high watermark, `offset`, if it is above the last stable offset.
 
         The order matters: read the high watermark, then read the last stable offset and pass it to `add`, then call
         this method.
@@ -90,7 +93,7 @@ class EndOffsetHistory:
         return NO_WAIT if index == len(self._ends) else Age(now_s - self._times[index], offset < self._known_from)
 
     def forget_before(self, offset: int) -> None:
-        """Drops the samples of records that all groups have read."""
+        """Drops the samples that are needed only for records below `offset`, which all groups have read."""
         if (count := bisect_right(self._ends, offset) - 1) > 0:
             del self._ends[:count], self._times[:count]
             self._known_from = self._ends[0]
@@ -98,7 +101,7 @@ class EndOffsetHistory:
     def _downsample(self, now_s: float) -> None:
         """Drops samples to save memory. The older the samples, the further apart the remaining ones may be.
 
-        The error of a measured wait thus stays a small fraction of that wait.
+        When a record's waiting time is measured, the error thus stays a small fraction of that time.
         """
         times = self._times
 

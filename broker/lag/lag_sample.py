@@ -1,4 +1,4 @@
-"""The lag of a whole group at its last sample, for the time series. Does no I/O."""
+"""Sums up a group's lag over its partitions, for the time series that the console shows. Does no I/O."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ class LagSample(NamedTuple):
 def sum_positions(positions: Collection[Position], partitions: int, now_s: float) -> LagSample:
     """Returns a group's total lag, and the longest time that one of its unread records has waited.
 
-    In a partition without a commit, only records that arrived after the group was first seen are counted. The total is
-    then only a lower bound. The waiting time ignores topics that the members no longer read.
+    In a partition without a commit, only records that arrived after the lag monitor first saw the group are counted.
+    The total is then only a lower bound. The waiting time ignores topics that the members no longer read.
 
     `partitions` is the number of partitions in the group's topics. `positions` can have fewer entries, for example if a
     group without members has committed in only some partitions. A total above 0 is then a lower bound too.

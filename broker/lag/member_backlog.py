@@ -1,7 +1,7 @@
 """Decides whether one member of a group is reducing its total backlog. Does no I/O.
 
 A client library passes fetched records to its application one partition at a time. While a member works through old
-records, one of its partitions can therefore wait longer than the lag limit although the member works at full speed.
+records, the records in one of its partitions can therefore wait longer than the lag limit, even at full speed.
 
 The state is kept per partition, in `Position`, so it survives rebalances and restarts of the application.
 
@@ -18,9 +18,10 @@ from broker.lag.position import Position
 
 
 def has_old_records(position: Position, limit_s: float) -> bool:
-    """Whether a partition's records have waited at least half the limit.
+    """Whether a partition's oldest unread record has waited at least half the lag limit.
 
-    Only commits of such records count as progress. Otherwise busy partitions would hide a stuck one.
+    Only commits of such old records count as a member's progress. Otherwise the member's busy partitions would hide a
+    stuck partition.
     """
     return position.longest_wait_s >= limit_s / 2
 
@@ -30,9 +31,9 @@ def track_commits(positions: Collection[Position]) -> bool:
 
     `positions` are the member's partitions. Call this after each sample, because it also updates their `above_commit`.
 
-    The comparison with the member's lowest backlog does not replace this check. That lowest value is reset at every
-    sample until records have waited for the lag limit. So a slow member that commits rarely would reach a new low with
-    each commit.
+    `note_progress` also compares the backlog with the member's lowest backlog so far, but that alone is not enough. The
+    lowest backlog is reset at every sample until some record has waited as long as the lag limit. So a slow member that
+    commits rarely would seem to reach a new low with each commit.
     """
     total = sum(each.above_commit + each.growth for each in positions)
     has_moved = any(each.last_move for each in positions)
@@ -42,8 +43,8 @@ def track_commits(positions: Collection[Position]) -> bool:
 
 
 def note_progress(positions: Collection[Position], limit_s: float, now_s: float) -> None:
-    """Checks whether a member has just committed and reached its lowest total backlog so far. If so, marks all of its
-    partitions (`positions`) as making progress.
+    """Checks whether a member has just committed and reached its lowest total backlog so far. If so, marks all of the
+    member's partitions (`positions`) as making progress.
     """
     moved = [each for each in positions if each.last_move is not None]
     has_shrunk = track_commits(positions)
@@ -65,7 +66,7 @@ def note_progress(positions: Collection[Position], limit_s: float, now_s: float)
 
 
 def _works_off_backlog(position: Position, limit_s: float) -> bool:
-    """Whether a partition's latest commit shows the consumer working off a real backlog.
+    """Whether the latest commit in a partition shows that the consumer is working through a backlog of old records.
 
     This is False for a consumer that keeps up but commits rarely, even though its uncommitted records look old too.
     """
@@ -78,8 +79,8 @@ def _works_off_backlog(position: Position, limit_s: float) -> bool:
 def _begins_again(positions: Collection[Position], moved: list[Position], limit_s: float, now_s: float) -> bool:
     """Whether to forget a member's lowest total backlog, and measure progress from its current backlog instead.
 
-    This happens in two cases: no record has waited for the lag limit yet, or the member commits again after a long
-    pause or a bulk import.
+    This happens in two cases: no record has waited as long as the lag limit yet, or the member commits again after a
+    long pause or a bulk import.
     """
     if all(each.longest_wait_s < limit_s for each in positions):
         return True

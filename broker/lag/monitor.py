@@ -55,9 +55,11 @@ SEARCHES_MAX: Final = 200
 """The maximum number of partitions whose logs are searched for the next readable record in one sample. Other partitions
 wait for a later sample."""
 UNUSED_GROUP_INTERVALS: Final = 6
-"""Groups without members or recent commits are read only once in this many samples, as there can be thousands."""
+"""How often the lag monitor reads the offsets of unused groups: once in this many samples. A group is unused if it has
+neither members nor recent commits, and there can be thousands of such groups.
+"""
 OVERDUE_S: Final = 30.0
-"""How long the next sample may be overdue before the last one counts as outdated."""
+"""How much longer than the sampling interval the last lag sample stays valid. An older sample counts as outdated."""
 
 
 class _RemotePartition(NamedTuple):
@@ -94,8 +96,8 @@ class LagMonitor:
         self._lowest: TopicOffsets = {}
         """For each partition, the lowest committed offset among all groups.
 
-        Most samples skip idle groups. Such a sample updates this mapping instead of rebuilding it, so that the offsets
-        of the idle groups are not forgotten.
+        Most samples skip the unused groups. Those samples update this mapping instead of rebuilding it, so that the
+        offsets of the skipped groups are not forgotten.
         """
 
     def close(self) -> None:
@@ -176,14 +178,14 @@ class LagMonitor:
     async def _read_queue(self, group: SampledGroup) -> None:
         """Reads a share group's offsets into `group.offsets`.
 
-        If that fails, the group's backlog status stays as it was.
+        If the read fails, the group's reported backlog stays unchanged.
         """
         group.offsets = await read_queue(self._groups, group.shard, group.id, self._image())
 
     def _find_partitions(self, groups: list[SampledGroup], lowest: TopicOffsets) -> Iterator[None]:
         """Fills `lowest` with the lowest offset that any of the groups has committed in each partition.
 
-        Yields to allow time slicing.
+        Each `yield` lets other work run on the event loop.
         """
         for group in groups:
             for key, offsets in (group.offsets or {}).items():
@@ -215,7 +217,9 @@ class LagMonitor:
                 behind[partition].start = start
 
     def _sample_local_partitions(self, lowest: TopicOffsets, remote: list[_RemotePartition]) -> Iterator[None]:
-        """Samples the partitions that this broker leads, and appends the others to `remote`."""
+        """Samples the end offsets of the partitions that this broker leads. Appends all other partitions to
+        `remote`.
+        """
         histories: dict[TopicKey, dict[int, EndOffsetHistory]] = {}
         for key, offsets in lowest.items():
             known = self._histories.get(key, {})
@@ -280,12 +284,15 @@ class LagMonitor:
     # Reporting.
 
     def has_sampled(self, shards: Iterable[int] = ()) -> bool:
-        """Whether the last sample is recent enough to use, and included these partitions of `__consumer_offsets`."""
+        """Whether the last lag sample is recent enough to use, and covers the groups of all `shards`.
+
+        `shards` are partition numbers of `__consumer_offsets`.
+        """
         is_current = self._clock.monotonic() - self._sampled_s <= self._thresholds().interval_s + OVERDUE_S
         return is_current and self._sampled_shards.issuperset(shards)
 
     def list_samples(self) -> Iterator[tuple[str, LagSample, bool, frozenset[str]]]:
-        """Yields (group id, lag, whether the group is in use, its topics) from the last sample.
+        """Yields (group id, lag, whether the group is in use, the group's topics) for each group in the last sample.
 
         Share groups are included.
         """
@@ -299,7 +306,10 @@ class LagMonitor:
                 yield group.id, sum_positions(positions, partitions, self._sampled_s), not group.is_unused, topics
 
     def report_backlogs(self) -> Iterator[Backlog]:
-        """Yields the backlogs found by the last sample, and an UNDECIDED one for each group not yet sampled."""
+        """Yields a `Backlog` for each group in which the last sample found records that have waited too long.
+
+        A group whose status is not known yet, for example because it has not been sampled, gets the kind UNDECIDED.
+        """
         if self._thresholds().interval_s <= 0:
             return
         shards = self._find_shards()
@@ -322,7 +332,9 @@ class LagMonitor:
         only: str | None = None,
         is_visible: Callable[[str, str], bool] = lambda group, topic: True,
     ) -> AsyncIterator[GroupLag]:
-        """Yields the lag of each group that has offsets, or of the group `only` with details per partition.
+        """Yields the lag of each group that has offsets.
+
+        If `only` names a group, just that group's lag is yielded, with details for each partition.
 
         `pause` is awaited regularly, to let other work run on the event loop.
         """
@@ -358,7 +370,10 @@ class LagMonitor:
                 yield lag
 
     def _find_unknown_lags(self, group_id: str) -> Iterator[TopicPartition]:
-        """Yields the partitions that have received records since the members joined, but have no commit yet."""
+        """Yields the partitions in which a group's lag is unknown, because the group has not committed there yet.
+
+        A partition is yielded only if it has received records since the group's members joined.
+        """
         for (name, _), positions in self._sampled[group_id].topics.items() if group_id in self._sampled else ():
             for number, each in positions.items():
                 if not each.has_commit and each.has_members and each.has_unread_offsets:
@@ -370,7 +385,11 @@ class LagMonitor:
                 yield shard, group_id
 
     def _preview(self, known: Position | None, committed: int, has_members: bool) -> Position:
-        """Returns a position updated with the changes since the last sample, leaving the stored one unchanged."""
+        """Returns a group's current position in a partition, for a report between two samples.
+
+        `known` is the position from the last sample, and is not modified. `committed` and `has_members` are the current
+        values.
+        """
         if known is not None and not known.has_commit:
             known = None
         if known is not None and known.committed == committed and known.has_members == has_members:
@@ -390,9 +409,10 @@ class LagMonitor:
         own: Thresholds,
         retention: RetentionUsage,
     ) -> TimeLag:
-        """Builds the time lag of one partition.
+        """Returns a group's lag in one partition, measured in time.
 
-        `own` is `thresholds` with the group's limit instead of the cluster's.
+        `thresholds` has the cluster's lag limit. `own` is a copy of `thresholds` that has the group's lag limit
+        instead.
         """
         now_s = self._clock.monotonic()
         waited = position.measure_wait(now_s)

@@ -1,4 +1,4 @@
-"""The progress of one group in one partition, and the summary of a group. Does no I/O."""
+"""Tracks the progress of one group in one partition, and summarizes a group's lag over its partitions. Does no I/O."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from protocol.extensions.group_lag import Age, GroupLag, Progress, TimeLag
 
 # These times count sampling intervals.
 KEEPING_UP_INTERVALS: Final = 4.5
-"""For how many sampling intervals records may wait while the group still counts as keeping up."""
+"""The longest that records may wait for a group that still counts as keeping up, as a number of sampling intervals."""
 SEARCH_AFTER_INTERVALS: Final = 2.5
 TREND_INTERVALS: Final = 2.5
 FEW_OFFSETS: Final = 100
@@ -31,39 +31,42 @@ class Thresholds(NamedTuple):
 
 class Move(NamedTuple):
     pause_s: float
-    """The time since the committed offset's previous move."""
+    """The time between the committed offset's previous change and this change."""
     is_backwards: bool
     earlier_wait: Age | None
-    """How long the oldest unread record had waited right after the previous move."""
+    """How long the oldest unread record had waited, measured right after the committed offset's previous change."""
 
 
 class Position(msgspec.Struct, eq=False, gc=False):
     history: EndOffsetHistory
     committed: int
     moved_s: float
-    """When the current value of `committed` was first seen."""
+    """When the lag monitor first saw the group's current committed offset."""
     has_moved: bool = False
     commit_s: float = -math.inf
-    """When the last commit was seen, even if it committed the same offset again."""
+    """When the lag monitor last saw a commit, even a commit that repeated the same offset."""
     commit_id: int | None = None
     """The offset of the last commit's record in `__consumer_offsets`. It reveals a new commit even if the committed
     offset is unchanged."""
     had_members: bool = False
     has_members: bool = False
-    """Whether members subscribe to the topic."""
+    """Whether any member of the group subscribes to the partition's topic."""
     has_commit: bool = True
     """Whether the group has a committed offset in this partition.
 
-    If not, `committed` holds the partition's end offset from when the group was first seen.
+    If not, `committed` holds the partition's end offset at the time when the lag monitor first saw the group.
     """
     is_watched: bool = False
-    """Whether the group is expected to keep reading this partition, so that its backlog is reported even while it has
-    no members."""
+    """Whether the group is expected to keep reading this partition, in which case its backlog is reported even while
+    the group has no members.
+    """
     idle_s: float = 0.0
     """How long records have been waiting since the committed offset last moved. Time in which the partition had no
     leader is not counted."""
     stalled_s: float = 0.0
-    """The part of `idle_s` during which the group had members."""
+    """How long records have been waiting without a change of the committed offset. Only time during which the group had
+    members is counted.
+    """
     last_stall_s: float = 0.0
     """The length of the previous stall: the value of `stalled_s` just before the committed offset last moved. A high
     value means that the group commits rarely."""
@@ -72,29 +75,38 @@ class Position(msgspec.Struct, eq=False, gc=False):
     lag_trend: LagTrend | None = None
     trend: Progress = Progress.UNKNOWN
     skipped_to: int = 0
-    """How far the search for the next readable record has got. Between the committed offset and this offset there are
-    only transaction markers, aborted records and gaps."""
+    """The offset up to which the log has been searched for the next record that a consumer would receive. Between the
+    committed offset and this offset there are only transaction markers, aborted records and gaps.
+    """
     is_readable: bool = False
     """Whether the last search of the log found an unread record that a consumer would receive."""
     searched_s: float = -math.inf
     failed_searches: int = 0
     deleted: DeletedRecords = msgspec.field(default_factory=DeletedRecords)
     uncommitted_s: float = 0.0
-    """How long a record has waited without a commit. Unlike `idle_s`, it keeps growing when records are deleted."""
+    """How long unread records have existed without a change of the committed offset. Unlike `idle_s`, this time keeps
+    growing when those records are deleted.
+    """
     sampled_start: int = 0
     earlier_start: int = 0
-    """The log start offset from two samples ago. Detecting skipped records needs a log start offset that was read
-    before `committed` was. The newer `sampled_start` may have been read after it."""
+    """The log start offset from two samples ago. It is used to detect that the group has skipped deleted records. That
+    check needs a log start offset that was read before the committed offset. The log start offset from the last sample
+    may have been read too late.
+    """
     sampled_end: int | None = None
     sampled_wait_s: float = 0.0
     idle_inputs: tuple[object, ...] | None = None
-    """The input values of the last sample, kept only if the group had nothing left to read and there was nothing to
-    report. If the next sample has the same inputs, it is skipped."""
+    """The values that the last sample read, such as the committed offset and the end offset. They are kept only if the
+    group had nothing left to read and there was nothing to report. If the next sample reads the same values, it does
+    not update this position.
+    """
 
     # What the last sample has found, for `member_backlog.py`.
     last_move: Move | None = None
     growth: int = 0
-    """The change of the lag in the last sample: new offsets minus committed ones. Deleted offsets do not count."""
+    """How much the lag grew between the last two samples: the advance of the end offset minus the advance of the
+    committed offset. The deletion of records does not reduce this value.
+    """
     longest_wait_s: float = 0.0
     """How long the oldest unread record had waited at the last sample. If the group had just committed, this is the
     longer of the waits before and after that commit."""
@@ -109,15 +121,17 @@ class Position(msgspec.Struct, eq=False, gc=False):
     a new low and smaller than at the consumer's previous commit."""
     new_low_s: float = -math.inf
     is_member_catching_up: bool = False
-    """Whether this partition's consumer is busy working off a backlog in its other partitions.
+    """Whether this partition's consumer is busy working through a backlog in its other partitions.
 
-    This is true if the consumer's total backlog reached a new low after this partition's committed offset last moved.
-    That low must be more recent than the lag limit.
+    This is True if the consumer's total backlog recently reached a new low. "Recently" means after this partition's
+    committed offset last moved, and less than the lag limit ago.
     """
 
     @property
     def next_offset(self) -> int:
-        """The first unread offset that may have a record."""
+        """The first unread offset that may hold a record for the consumer. It skips deleted offsets and known
+        transaction markers.
+        """
         return max(self.committed, self.skipped_to, self.history.start)
 
     @property
@@ -154,7 +168,10 @@ class Position(msgspec.Struct, eq=False, gc=False):
         self.commit_id = commit_id
 
     def sample(self, committed: int, now_s: float, thresholds: Thresholds) -> None:
-        """Updates the position with the committed offset. Call it once per interval, after sampling the history."""
+        """Updates the position with the group's current committed offset.
+
+        Call this once per sampling interval, after the partition's end offset has been sampled.
+        """
         history = self.history
         inputs = committed, history.end, history.start, history.unstable, self.has_members, self.is_watched
         if inputs != self.idle_inputs:
@@ -226,7 +243,8 @@ class Position(msgspec.Struct, eq=False, gc=False):
             self.trend_s = now_s
 
     def _limit_stall(self, stalled_s: float, waited_s: float) -> float:
-        """Returns the length of the stall, `stalled_s`, but at most `waited_s`, the age of the oldest unread record.
+        """Returns how long the group has stalled (`stalled_s`), capped at the age of the oldest unread record
+        (`waited_s`).
 
         The cap does not apply while retention is deleting unread records. The records from the start of the stall are
         then gone, so the oldest remaining record is younger than the stall.
@@ -246,9 +264,11 @@ class Position(msgspec.Struct, eq=False, gc=False):
         self.wait_after_move = self.history.measure_wait(self.next_offset, now_s)
 
     def take_lost(self, limit_s: float, *, is_reported: bool = False) -> Loss:
-        """Returns how many offsets were deleted unread since the last call, and whether that loss is certain.
+        """Returns the number of offsets whose records were deleted before the group read them, counted since the last
+        call.
 
-        Call it after `sample`.
+        The result's `is_certain` is False if a consumer may have fetched the records before their deletion. Call this
+        method after `sample`.
         """
         has_lost_members = self.had_members and not self.has_members  # Nobody is left who could have fetched them.
         is_overdue = is_reported or has_lost_members or self.uncommitted_s >= limit_s
@@ -275,7 +295,11 @@ class Position(msgspec.Struct, eq=False, gc=False):
         return is_doubtful or self.stalled_s > thresholds.stuck_s / 2
 
     def record_search(self, result: tuple[int, bool] | None, now_s: float) -> None:
-        """Stores the result of a search: the offset reached and whether a record is there, or None if it failed."""
+        """Stores the result of searching the log for the next record that a consumer would receive.
+
+        `result` is (the offset that the search reached, whether a record is at that offset), or None if the search
+        failed.
+        """
         self.searched_s = now_s
         self.failed_searches = 0 if result else self.failed_searches + 1
         if result:
@@ -284,7 +308,7 @@ class Position(msgspec.Struct, eq=False, gc=False):
     def measure_wait(self, now_s: float) -> Age | None:
         """Returns how long the oldest unread record has waited.
 
-        Records that an open transaction keeps from being read count too.
+        The record may be one that the group cannot read yet because of an open transaction.
         """
         history = self.history
         if history.unstable is not None and self.is_blocked:

@@ -1,4 +1,6 @@
-"""Finds the next record that a consumer would get. Transaction markers, aborted and compacted records do not count."""
+"""Finds the next record that a consumer would get. Skips transaction markers, aborted records and the gaps that
+compaction leaves.
+"""
 
 from __future__ import annotations
 
@@ -21,9 +23,10 @@ from protocol.schema import UnsupportedVersionError
 
 TIMEOUT_S: Final = 5.0
 READ_BYTES: Final = (1024, *[128 * 1024] * 32)
-"""The sizes in bytes of the successive reads in one search.
+"""The sizes in bytes of the successive log reads in one search for the next readable record.
 
-The first, small read usually finds a record. If all reads find none, a later search continues where this one stopped.
+The first, small read usually finds a record. If no read finds a record, a later search continues where this one
+stopped.
 """
 
 
@@ -35,7 +38,8 @@ class RecordSearch:
     async def find(self, image: MetadataImage, partition: TopicPartition, offsets: range) -> tuple[int, bool] | None:
         """Looks for the first readable record in `offsets`.
 
-        Returns the offset reached and whether a record is there, or None if nothing could be read.
+        Returns (the offset that the search reached, whether a record is at that offset). Returns None if the log could
+        not be read.
         """
         offset = offsets.start
         for size in READ_BYTES:

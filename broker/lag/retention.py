@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 class RetentionUsage:
     """Measures how close unread records are to deletion, as a fraction of their topic's retention limit.
 
-    It caches topic settings, so create a new instance for each report.
+    An instance caches topic settings, so create a new instance for each report.
     """
 
     def __init__(self, replicas: ReplicaManager, layers: ConfigLayers, image: MetadataImage) -> None:
@@ -27,9 +27,12 @@ class RetentionUsage:
         self._configs: dict[frozenset[tuple[str, str]], LogConfig] = {}
 
     def measure(self, partition: TopicPartition, offset: int, waited_s: float) -> float:
-        """Returns the fraction of retention.ms or retention.bytes that an unread record has used, whichever is larger.
+        """Returns how close the unread record at `offset` is to deletion by retention, where 1.0 means that it is due.
 
-        retention.bytes is considered only if this broker has a replica.
+        The result is the larger of two fractions: the record's waiting time divided by retention.ms, and the estimated
+        size of the log from `offset` on divided by retention.bytes.
+
+        retention.bytes is considered only if this broker has a replica of the partition.
         """
         replica = self._replicas.find(*partition)
         config = self._resolve(partition.topic) if replica is None else replica.log.config

@@ -39,15 +39,18 @@ class SampledGroup:
         self.shard = shard
         self.policy = GroupPolicy(math.inf)
         self.topics: Mapping[TopicKey, Mapping[int, Position]] = {}
-        """The positions by topic and partition."""
+        """The group's progress in each partition, by topic and then by partition number."""
         self.offsets: TopicOffsets | None = None
-        """The group's offsets in the sample that is being taken; None between samples."""
+        """The group's committed offsets, while a lag sample is being taken. None between samples."""
         self.is_unused = False
         self.backlog: Backlog | None = Backlog(group_id, BacklogKind.UNDECIDED)
         self._trackers: dict[Uuid, BacklogTracker] = {}
         self.expiry = ExpiringOffsets(group_id, shard)
         self.lost_records: dict[tuple[str, bool], int] = {}
-        """How many offsets the last sample found deleted unread, keyed by topic and by whether the loss is certain."""
+        """The number of offsets whose records were deleted before the group read them, as found by the last sample.
+
+        The key is (topic, whether it is certain that no consumer had fetched the records).
+        """
 
     def list_positions(self) -> dict[Key, Position]:
         return {
@@ -57,7 +60,10 @@ class SampledGroup:
         }
 
     def find_uncommitted(self, stored: WatchedGroup) -> dict[str, dict[int, int]]:
-        """Returns a starting offset for each partition without a commit, from which the group's lag is measured."""
+        """Returns the offset from which to measure the lag in each partition where the group has not committed.
+
+        The result is keyed by topic and then by partition number.
+        """
         found = {
             name: {number: each.committed for number, each in positions.items() if not each.has_commit}
             for (name, _), positions in self.topics.items()
@@ -111,7 +117,7 @@ class SampledGroup:
         return positions
 
     def sample_members(self, image: MetadataImage, now_s: float) -> Iterator[None]:
-        """Tracks each member's total backlog. Call it after `sample`.
+        """Tracks each member's total backlog. Call this method after `sample`.
 
         Partitions without a known member are treated as belonging to one consumer.
         """

@@ -13,9 +13,12 @@ import msgspec
 from protocol.extensions.group_lag import Progress
 
 OVERDUE_FACTOR: Final = 1.5
-"""The factor that decides when a trend has ended. For example, the lag usually reaches a new peak every 60 s. With a
-factor of 1.5, it has stopped growing after 90 s without a new peak. New lows of a shrinking lag have a similar
-deadline."""
+"""The factor that decides when a group's lag has stopped growing or shrinking.
+
+For example, the lag usually reaches a new peak every 60 s. With a factor of 1.5, the lag has stopped growing after 90 s
+without a new peak. Likewise, the lag has stopped shrinking if it reaches no new low within 1.5 times the oldest unread
+record's wait.
+"""
 
 
 class LagTrend(msgspec.Struct, eq=False, gc=False):
@@ -26,8 +29,8 @@ class LagTrend(msgspec.Struct, eq=False, gc=False):
     low_s: float
     longest_interval_s: float = 0.0
     repeated_interval_s: float = 0.0
-    """The second longest time between two peaks. It serves as the usual interval between peaks, because the longest
-    time may be an outlier.
+    """The second longest time between two consecutive peaks of the lag. It serves as the usual interval between peaks,
+    because the longest time may be an outlier.
     """
 
     @classmethod
@@ -35,7 +38,10 @@ class LagTrend(msgspec.Struct, eq=False, gc=False):
         return cls(lag, now_s, lag, now_s)
 
     def update(self, lag: int, waited_s: float, now_s: float) -> Progress:
-        """Adds a sample of the lag and of the oldest unread record's wait, and returns the resulting trend."""
+        """Adds a sample, and returns whether the group is catching up or falling behind.
+
+        `lag` is the number of unread offsets. `waited_s` is how long the oldest unread record has waited.
+        """
         # A group that catches up has a new low within one wait. An old peak must not hide that this has ended.
         has_stopped_shrinking = now_s - self.low_s > OVERDUE_FACTOR * waited_s
         if lag < self.low:

@@ -1,8 +1,8 @@
 """Persists which groups consume steadily and which are stalled, across restarts and coordinator changes.
 
 Each broker keeps this state in a file, and each coordinator sends the state of its own groups to the other brokers. The
-state changes only when a group becomes steady, stalls, continues or is deleted. It has at most one entry for each
-partition that a group reads.
+state changes only when a group becomes steady, stalls, continues or is deleted. The state has at most one entry for
+each partition that a group reads.
 """
 
 from __future__ import annotations
@@ -37,15 +37,19 @@ class WatchedGroupStore:
         self._saved: WatchedShards = {}
         self._has_failed = False
         self._copies: dict[int, tuple[int, WatchedShards]] = {}
-        """What each other broker has confirmed receiving from this broker: maps a broker id to (its broker epoch, the
-        state of the groups that was sent)."""
+        """The state of groups that this broker has sent to other brokers, and that they have confirmed. Maps a broker
+        id to (that broker's epoch, the state that it confirmed).
+        """
         self.is_loaded = False
 
     def find(self, shard: int) -> Mapping[str, WatchedGroup]:
         return self._shards.get(shard, {})
 
     def update(self, shard: int, changes: Mapping[str, WatchedGroup]) -> None:
-        """Stores the new state of some groups in a shard. A group without topics is removed."""
+        """Stores the new monitoring state of some groups in one `__consumer_offsets` partition (`shard`).
+
+        A group whose new state has no topics is removed.
+        """
         self._replace(shard, {group: topics for group, topics in {**self.find(shard), **changes}.items() if topics})
 
     def _replace(self, shard: int, groups: dict[str, WatchedGroup]) -> None:
@@ -53,10 +57,10 @@ class WatchedGroupStore:
             self._shards[shard] = groups
 
     def receive(self, shards: WatchedShards, own: Collection[int]) -> None:
-        """Stores the state that another broker has sent.
+        """Stores the monitoring state of groups that another broker has sent.
 
-        `own` lists the shards that this broker coordinates. For those, the local state wins, and only groups that are
-        missing locally are added. Such groups may have been recorded while this broker was down.
+        `own` lists the shards that this broker coordinates. For those shards, the local state wins, and only groups
+        that are missing locally are added. Such groups may have been recorded while this broker was down.
         """
         for shard, groups in shards.items():
             self._replace(shard, groups | self._shards.get(shard, {}) if shard in own else groups)
