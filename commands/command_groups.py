@@ -33,7 +33,9 @@ GROUPS: Final = {
 
 
 def grouped(commands: Commands) -> Iterator[tuple[str, dict[str, str]]]:
-    """Yields the heading of each group of commands, with the one-line help of each command in the group."""
+    """Yields the heading of each group of commands, with a dictionary from the group's command names to their one-line
+    help.
+    """
     purposes = {each.dest: each.help or "" for each in commands._choices_actions}
     for title, names in GROUPS.items():
         yield title, {name: purposes[name] for name in names}

@@ -1,7 +1,7 @@
 """Lets root work in a node's directories with only the permissions of their owner.
 
-The service user could put symbolic links into these directories. If root followed them, it could overwrite any file on
-the machine.
+The service user could put symbolic links into these directories. If a command that runs as root followed these links,
+it could overwrite any file on the machine.
 """
 
 from __future__ import annotations
@@ -40,7 +40,8 @@ def act_as_owner(directories: Sequence[str]) -> Iterator[None]:
     by the owner of its parent.
 
     The owner may be unable to access the directories or Barnabas itself, for example in root's home. The block then
-    runs as root. Before it does, UnsafeLinkError is raised if a directory contains a symbolic link.
+    runs as root. But if one of those directories contains a symbolic link, the block does not run, and UnsafeLinkError
+    is raised.
     """
     existing = [_find_existing(each) for each in directories] if os.geteuid() == 0 else []
     owner = next((each for each in map(os.stat, existing) if each.st_uid != 0), None)
@@ -59,7 +60,8 @@ def act_as_owner(directories: Sequence[str]) -> Iterator[None]:
 
 
 def run_as_owner(directories: Sequence[str], work: Callable[[], T]) -> T:
-    """Runs `work` as the owner of `directories`, and again as root if the owner is denied access to a file.
+    """Runs `work` as the owner of `directories`, if this process is root. If the owner is denied access to a file, runs
+    `work` again as root.
 
     Use this instead of `act_as_owner` if the work also needs files that are not known in advance, such as a backup or
     its keys. `work` must be safe to run twice.

@@ -1,6 +1,6 @@
 """The examples at the end of each command's help.
 
-A test runs, in the order listed here, all examples that need nothing but a new node.
+A test runs all examples that need nothing but a new node. It runs them in the order listed here.
 """
 
 from __future__ import annotations
@@ -10,7 +10,9 @@ import re
 from typing import Final, NoReturn
 
 SHOWN_MAX: Final = 3
-"""The most examples shown in the help of a command that has actions. Each action's help has its own examples."""
+"""The most examples shown in the help of a command that has actions, such as `topic` with `create` and `list`. Each
+action's help has its own examples.
+"""
 _EXAMPLES: Final = r"""
 topic create orders -p 3
 produce orders hello 'hello again'
@@ -180,7 +182,7 @@ cub zk-ready localhost:2181 30
 
 
 class CommandParser(argparse.ArgumentParser):
-    """A parser whose help ends with examples, as does that of its subparsers."""
+    """An argument parser whose help ends with examples. The help of its subparsers does too."""
 
     def format_help(self) -> str:
         return super().format_help() + examples_text(self.prog, has_actions=self._subparsers is not None)
@@ -196,7 +198,9 @@ class CommandParser(argparse.ArgumentParser):
 
 
 def examples(command: str) -> list[str]:
-    """Returns the examples of a command such as `topic create`, including those with options between its words."""
+    """Returns the examples of a command such as `topic create`. An example also counts if it has options between
+    `topic` and `create`.
+    """
     words = command.split()[command.startswith("barnabas") :]
     lines = [line for line in _EXAMPLES.splitlines() if line]
     return [line for line in lines if line.split()[:1] == words[:1] and {*words} <= {*line.split()}] if words else lines

@@ -21,7 +21,7 @@ class Entry(NamedTuple):
     partition: TopicPartition
     offset: int
     type: object = None
-    """The type of the group, where the file names it."""
+    """The type of the group, or None if the file does not give it."""
 
 
 def read_offsets(file: str) -> list[Entry]:
@@ -47,8 +47,9 @@ def offsets_for(entries: list[Entry], group: str) -> Offsets:
 
 
 def _from_csv(file: str, text: str) -> Iterator[Entry]:
-    """Parses [GROUP,]TOPIC,PARTITION,OFFSET lines, also as spreadsheets save them: with semicolons or tabs, trailing
-    empty cells, and a header row."""
+    """Parses [GROUP,]TOPIC,PARTITION,OFFSET lines. Also accepts the forms in which spreadsheets save them: with
+    semicolons or tabs, trailing empty cells, and a header row.
+    """
     lines = text.splitlines()
     delimiter = next((each for each in _DELIMITERS if any(len(row) > 2 for row in _rows(lines, each))), ",")
     has_begun = False
@@ -84,7 +85,7 @@ def _rows(lines: Iterable[str], delimiter: str) -> Iterator[list[str]]:
 
 
 def _from_json(file: str, text: str) -> Iterator[Entry]:
-    """Parses JSON objects in any layout, optionally inside a list."""
+    """Parses group offsets from JSON objects. The objects may be formatted in any way, and may be inside a list."""
     for number, found in enumerate(_objects(file, text), 1):
         try:
             entry = Entry(found.get("group"), TopicPartition(found["topic"], found["partition"]), found["offset"])

@@ -1,4 +1,4 @@
-"""Reads the files into which people type secrets. No message quotes their content."""
+"""Reads the files into which people type secrets. No error message or warning quotes the content of these files."""
 
 from __future__ import annotations
 
@@ -12,7 +12,10 @@ from config.definition import ConfigError
 from config.text_file import decode_text
 
 _QUOTES: Final = "\"'\u201c\u201d\u201e\u2018\u2019"
-"""Plain and typographic quotation marks. Word processors and chat programs replace the plain ones."""
+"""Plain and typographic quotation marks.
+
+Word processors and chat programs replace plain quotes with typographic ones.
+"""
 _QUOTED: Final = re.compile(rf"[{_QUOTES}](.*?)[{_QUOTES}](?:\s+[#;].*)?")
 _COMMENT: Final = re.compile(r"\s+[#;].*")
 _INVISIBLE: Final = re.compile("[\u200b-\u200f\u2060\ufeff\x1a]")
@@ -40,7 +43,7 @@ def read_entries(file: str | Path) -> Iterator[tuple[int, str]]:
 
 
 def parse_value(text: str) -> str:
-    """Returns a typed value without its surrounding quotes and trailing comment.
+    """Parses a value that a user has typed into a file: removes the surrounding quotes and a trailing comment.
 
     As in a shell, a `#` within a word or in quotes stays. Raises ValueError for unbalanced quotes.
     """
@@ -73,7 +76,7 @@ def read_urls(file: str | Path) -> list[str]:
 def parse_password(text: str, source: str) -> str:
     """Returns the first line of `text` as a password. `source` names the text's origin in messages.
 
-    Any character can be part of a password, so suspicious ones, such as quotes, only cause a warning.
+    Any character can be part of a password, so suspicious characters, such as quotes, only cause a warning.
     """
     from commands.terminal.rows import warn
 

@@ -18,7 +18,7 @@ class Change(NamedTuple):
     kind: str
     name: str
     action: str
-    """The word `create`, or the name of the setting or property that changes."""
+    """What the change does: the word `create`, or the name of the setting or property that gets a new value."""
     old: str | None = None
     new: str | None = None
     risk: str | None = None
@@ -38,24 +38,27 @@ class Plan:
     If True, such a change is listed in `withheld` and gets no step.
     """
     existed: frozenset[str] = frozenset()
-    """The digests of the declared users, ACLs and schemas that have existed in the cluster before. See `history.py`."""
+    """The digests (hashes) of the cluster file's users, ACLs and schemas that have existed in the cluster before.
+
+    They reveal that a missing entry was deleted. See `history.py`.
+    """
     missing: set[str] = field(default_factory=set)
-    """The digests of the file's users, ACLs and schemas that the cluster lacks now."""
+    """The digests (hashes) of the cluster file's users, ACLs and schemas that the cluster lacks now."""
     changes: list[Change] = field(default_factory=list)
     withheld: list[Change] = field(default_factory=list)
     steps: list[Callable[[], object]] = field(default_factory=list)
     """The functions that make the changes, in an order that is safe to interrupt."""
     warnings: list[str] = field(default_factory=list)
     skipped: list[str] = field(default_factory=list)
-    """Messages about declarations that do not apply to this cluster, such as ACLs without an authorizer. Skipping them
-    lets one file serve both a laptop and production.
+    """Messages about declarations that do not apply to this cluster, such as ACLs without an authorizer. Skipping these
+    declarations lets one cluster file serve both a laptop and production.
     """
     undeclared: list[str] = field(default_factory=list)
     """Messages about what the cluster has in addition to the file, such as further ACLs of a declared user."""
     problems: list[str] = field(default_factory=list)
     """Messages about declarations that cannot be applied. No step may run if there are any."""
     lacks_brokers: bool = False
-    """Whether one of the problems is that the cluster has too few brokers for a topic's replicas."""
+    """Whether one of the plan's `problems` is that the cluster has too few brokers for a topic's replicas."""
 
     def add(self, change: Change) -> bool:
         """Records a change in the plan. Returns False if the change is withheld because it needs confirmation."""
@@ -66,8 +69,8 @@ class Plan:
     def add_missing(self, digest: str, change: Change) -> bool:
         """Adds the creation of a missing user, ACL or schema to the plan.
 
-        If `digest` is in `existed`, somebody has deleted the entry, so creating it again needs confirmation. Returns
-        False if the change is postponed for that reason.
+        `digest` is the hash that identifies the entry. If it is in `existed`, somebody has deleted the entry, so
+        creating it again needs confirmation. Returns False if the change is postponed for that reason.
         """
         self.missing.add(digest)
         return self.add(change._replace(risk=UNDOES_DELETION) if digest in self.existed else change)

@@ -73,10 +73,10 @@ class Subject(NamedTuple):
     level: Level | None
     references: dict[str, Subject]
     rank: float
-    """The order in which the schemas of one subject are registered, lowest rank first.
+    """This schema's place in the registration order of its subject. The lowest rank is registered first.
 
-    A topic's key or value schema has an infinite rank, so it is registered last. A referenced schema has the `version`
-    given in the reference as its rank, or 0 if the reference gives none.
+    A topic's key or value schema has an infinite rank, so it is registered last. A referenced schema is ranked by the
+    `version` in the reference, or has rank 0 if the reference gives no version.
     """
     file: str | None = None
 
@@ -303,7 +303,9 @@ def parse_quotas(owner: str, value: Value) -> Quotas:
 
 @contextmanager
 def _at(value: Value) -> Iterator[None]:
-    """Turns parse errors in the block into a FileError with the file and line of `value`. `shlex` raises ValueError."""
+    """Turns parse errors in the block into a FileError with the file and line of `value`. ValueError counts as a parse
+    error, because `shlex` raises it.
+    """
     try:
         yield
     except FileError:

@@ -34,7 +34,9 @@ COMMA_HINT: Final = "inside {...} a comma ends the value, so put quotes around a
 
 
 class FileError(ClientError):
-    """Raised for a cluster file that is unreadable or invalid. The message begins with the file and, if known, line."""
+    """Raised for a cluster file that is unreadable or invalid. The message begins with the file name, and with the line
+    number if that is known.
+    """
 
 
 class Value(NamedTuple):
@@ -45,7 +47,7 @@ class Value(NamedTuple):
     """Whether the value is a YAML scalar without quotes."""
     size: int = 1
     hint: str = ""
-    """A hint to add to any error message about this value or its key. It names the likely cause of the error."""
+    """A hint to add to any error message about this value or its key. The hint names the likely cause of the error."""
 
     def error(self, problem: str) -> FileError:
         return FileError(f"{self.place}: {problem}{f' ({self.hint})' if self.hint else ''}")
@@ -113,8 +115,9 @@ def parse_document(text: str, file: str, *, is_ascii_only: bool = False) -> Valu
 
 
 def find_variables(value: Value) -> Iterator[str]:
-    """Yields a warning for each value that contains `${NAME}`, since variables are not expanded. Schema texts are
-    exempt.
+    """Yields a warning for each YAML value that contains `${NAME}`, because cluster files do not expand variables.
+
+    The texts of schemas are not checked.
     """
     if value.hint == NOT_EXPANDED:
         yield f"{value.place}: {NOT_EXPANDED}, so this is used as it is written"

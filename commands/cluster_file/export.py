@@ -195,8 +195,8 @@ class Exporter:
     def _number_references(self) -> None:
         """Writes a `version` into each exported schema reference, if the file has several versions of its subject.
 
-        `apply` registers the versions in the order of these numbers. Version -1 (the latest) is replaced by the highest
-        exported version.
+        `barnabas apply` registers the versions in the order of these numbers. Version -1 (the latest) is replaced by
+        the highest exported version.
         """
         for subject, version, content in self._references:
             if len(versions := self._versions[subject]) > 1:

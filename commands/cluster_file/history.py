@@ -18,8 +18,8 @@ from commands.cluster_file.declarations import Acls, Declarations, Subject, User
 DIGESTS_MAX: Final = 3500
 """The most digests that fit into the broker setting that records which declared entries have existed.
 
-If a cluster file has more entries, one digest of the whole file stands for the rest. That digest changes when any entry
-is edited.
+If a cluster file has more entries, the extra entries are recorded together, as one digest of the whole file. That
+digest changes when any entry is edited.
 """
 
 
@@ -35,10 +35,10 @@ class History:
         self.existed = frozenset(self._declared) if self._of_all in recorded else recorded
 
     def record(self, missing: Set[str]) -> str:
-        """Returns the new value of this broker's history setting: the digests of the declared entries that exist or
-        have existed, separated by commas.
+        """Returns the new value of the broker setting that records which entries of the cluster file have ever existed.
 
-        `missing` has the digests of the declared entries that the cluster lacks now.
+        The value lists the digests of those users, ACLs and schemas, separated by commas. `missing` has the digests of
+        the declared entries that the cluster lacks now.
         """
         never_existed = missing - self.existed
         digests = [each for each in dict.fromkeys(self._declared) if each not in never_existed]

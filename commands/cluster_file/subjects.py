@@ -46,7 +46,7 @@ class SubjectPlanner:
         """The schemas that the plan adds to each subject."""
         self._referenced: set[Hashable] = set()
         self._first_levels: dict[str, str] = {}
-        """The compatibility levels to set before any schema is registered, by subject."""
+        """The compatibility level of each subject whose level must be set before the plan registers any schema."""
         # Cached, so that one plan makes each registry request only once.
         self._find = cache(registry.look_up)
         self._versions_of = cache(partial(live_versions, registry))
@@ -87,7 +87,7 @@ class SubjectPlanner:
         return True
 
     def _fill_caches(self, subject: Subject) -> int | None:
-        """Sends the registry requests that `_resolve` will need, and caches the responses.
+        """Sends the registry requests that are needed to plan a schema, and caches the responses for `_resolve`.
 
         Returns the schema's version, or None if it is not registered.
         """
@@ -139,8 +139,8 @@ class SubjectPlanner:
     def _look_up(self, subject: Subject) -> int | None:
         """Returns the version number of a schema in the registry, or None if the schema is not registered.
 
-        If the schema was missing during planning, the registry is asked again. Another run may have registered it
-        since.
+        If the schema was missing during planning, the registry is asked again. Another run of `barnabas apply` may have
+        registered the schema since then.
         """
         if (version := self._planned[_identity(subject)].version) is not None:
             return version
@@ -220,7 +220,9 @@ class SubjectPlanner:
         return check_locally(registry, name, schema, earlier, self._levels.get(name))
 
     def _register(self, subject: Subject) -> None:
-        """Registers one schema. Each registration is a separate step, so that new ids follow the order of the file."""
+        """Registers one schema. Each registration is a separate step of the plan, so that new schema ids follow the
+        order in the cluster file.
+        """
         versions = {name: self._planned[_identity(each)].version for name, each in subject.references.items()}
         definition, key = _with_references(subject, versions), _identity(subject)
         assert definition is not None

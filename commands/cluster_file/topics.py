@@ -52,7 +52,9 @@ _RELATED_KEYS: Final = (
     *(POLICY, "min.compaction.lag.ms", "max.compaction.lag.ms"),
     *(f"{stem}.{unit}" for stem in ("retention", "local.retention", "remote.copy.lag") for unit in ("ms", "bytes")),
 )
-"""The topic settings that the cluster validates against each other, whether a topic sets or inherits them."""
+"""The topic settings that the cluster validates against each other, both when a topic sets them and when it inherits
+them.
+"""
 
 Config = dict[str, Entry]
 Steps = list[Callable[[], object]]
@@ -102,7 +104,7 @@ def _configs_that_keep_most(config: Config) -> Iterator[Config]:
     """Yields worst-case guesses at the settings that a topic has on an unreachable broker.
 
     The guesses are used to judge whether a change can delete records. They assume that the broker's own defaults keep
-    as many records as possible, because a change then deletes the most.
+    as many records as possible, because that is the case in which a change deletes the most records.
     """
     own = {key for key, entry in config.items() if SOURCES.get(entry.config_source) not in ("topic", "cluster")}
     for policy in ("", "compact,delete"):
@@ -131,7 +133,7 @@ def replica_counts(client: Client, topics: Iterable[Topic]) -> dict[str, set[int
 class TopicPlanner:
     """Plans the changes to topics, and to the settings of topics, groups and the cluster.
 
-    The number of sequential round trips grows neither with the number of topics nor with the number of changes.
+    The number of sequential round trips to the cluster stays the same, however many topics and changes there are.
     """
 
     def __init__(
@@ -239,7 +241,11 @@ class TopicPlanner:
     def _compare(
         self, kind: str, name: str, wanted: Mapping[str, str], config: Config, risk: Callable[[str], str | None]
     ) -> dict[str, str]:
-        """Adds the settings in `wanted` that differ from `config` to the plan, and returns the values to set."""
+        """Compares the declared settings (`wanted`) with a resource's current settings (`config`), and adds each
+        difference to the plan.
+
+        Returns the values to set, by key. `risk` takes a key, and returns why changing it needs confirmation, or None.
+        """
         values = {}
         for key, new in wanted.items():
             entry = config.get(key)
@@ -259,8 +265,8 @@ class TopicPlanner:
         values: Mapping[str, str],
         given: Mapping[str, str] | None = None,
     ) -> Steps:
-        """Has the cluster validate new settings (`values`) for a resource. Returns a list with the step that sets them,
-        or an empty list if there are none.
+        """Asks the cluster to validate new settings (`values`) for a resource. Returns a list with the step that sets
+        them, or an empty list if `values` is empty.
 
         `given` has the settings that earlier steps of the plan will change. The cluster validates them together with
         `values`, but the returned step sets only `values`.
@@ -298,7 +304,7 @@ class TopicPlanner:
         """Plans to create topics, and returns the step that creates them.
 
         The caller must run that step after it has set the new cluster-wide `defaults`. Some topics may be valid only
-        under the old defaults. For those, this method adds an earlier step to the plan itself.
+        under the old defaults. This method adds a separate, earlier step for those topics directly to the plan.
         """
         new = []
         for name in names:

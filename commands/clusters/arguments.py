@@ -17,11 +17,16 @@ Actions: TypeAlias = "argparse._SubParsersAction[argparse.ArgumentParser]"
 Run: TypeAlias = "Callable[[argparse.Namespace], int]"
 
 CONTACT_TIMEOUT_S: Final = 10.0
-"""How long to try to reach the cluster. It allows for a starting node, yet a mistyped address fails soon."""
+"""How long to try to reach the cluster. This is long enough for a node to start, and short enough that a mistyped
+address fails soon.
+"""
 
 
 def add_actions(parser: argparse.ArgumentParser) -> Actions:
-    """Adds the common options, and the subparsers for `add_action`."""
+    """Prepares a command's parser for actions, such as `create` in `barnabas topic create`.
+
+    Adds the options that all commands share, and returns the subparsers to pass to `add_action`.
+    """
     add_common(parser)
     return parser.add_subparsers(title="actions", metavar="ACTION", required=True)
 
@@ -78,7 +83,9 @@ def add_names(
     name: str = "names",
     metavar: str | None = None,
 ) -> None:
-    """Adds a positional argument for names that the shell completes from the cluster. `count` is argparse's nargs."""
+    """Adds a positional argument for resource names, such as topics. Shell completion fetches the candidates from the
+    cluster. `count` is argparse's nargs.
+    """
     named = parser.add_argument(name, metavar=metavar or kind.upper(), nargs=count, help=text)
     named.completer = _completer(kind)  # type: ignore[attr-defined]  # argcomplete looks for it
 
@@ -145,7 +152,7 @@ def add_cluster(parser: argparse.ArgumentParser, *, is_again: bool = False, has_
 
 
 def add_template(parser: argparse.ArgumentParser) -> None:
-    """Adds -f for commands that print rows."""
+    """Adds -f (--format), a template for each row that the command prints."""
     parser.add_argument(
         "-f",
         "--format",

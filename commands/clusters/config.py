@@ -126,8 +126,8 @@ def _risks_for_internal_topic(kind: str, name: str, settings: dict[str, str]) ->
 def _check_keys(kind: str, keys: Iterable[str]) -> None:
     """Raises UnknownNameError for a config key that Apache Kafka does not have.
 
-    The cluster would not always catch a typo. It lets a broker have any key, since the key may belong to a plug-in. It
-    also reports no error when an unknown key is removed.
+    The cluster would not always catch a typo. It accepts any key as a broker setting, since the key may belong to a
+    plug-in. The cluster also reports no error when an unknown key is removed.
     """
     known = known_keys(kind)
     for key in keys:

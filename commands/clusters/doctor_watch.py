@@ -36,7 +36,8 @@ from common.exits import FAILED, OK
 def watch(options: argparse.Namespace, new_collector: Callable[[], SnapshotCollector]) -> NoReturn:
     """Checks the cluster at an interval forever, and sends notifications about its problems.
 
-    `new_collector` reads the client's files for each check, so that renewed credentials need no restart.
+    `new_collector` is called for each check. It reads the client's configuration files again, so that renewed
+    credentials need no restart.
     """
     outboxes = [(Outbox(name, _warn), send) for name, send in _read_senders(options).items()]
     pings = [(Outbox(name, _warn), each.ping) for name, each in _read_urls(options, "ping").items()]
@@ -66,7 +67,7 @@ def watch(options: argparse.Namespace, new_collector: Callable[[], SnapshotColle
 
 
 def try_receivers(options: argparse.Namespace) -> int:
-    """Sends one test notification or ping to each receiver, and returns the exit code."""
+    """Sends one test notification or ping to each alert receiver, and returns the exit code."""
     notification = _add_origin(Notification(Event.TEST), bootstrap_of(options))
     deliveries: dict[str, Delivery] = {
         name: partial(send, notification) for name, send in _read_senders(options).items()
@@ -120,8 +121,8 @@ def _read_senders(options: argparse.Namespace) -> dict[str, Callable[[Notificati
 def _add_variable(receivers: list[str], option: str) -> list[str]:
     """Returns `receivers` plus the alert receiver in the environment variable BARNABAS_WATCH_<OPTION>, if it is set.
 
-    `barnabas init` configures a receiver through this variable. A receiver on the command line must not disable it, so
-    both are used.
+    `barnabas init` configures a receiver through this variable. A receiver on the command line must not disable the one
+    in the variable, so both are used.
     """
     value = os.environ.get(f"BARNABAS_WATCH_{option.upper()}", "").strip()
     return [*receivers, value] if value and value not in receivers else receivers

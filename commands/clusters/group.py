@@ -422,8 +422,8 @@ def _find_groups(
 ) -> dict[str, Listing]:
     """Returns the groups that match the names and patterns in `names`, by group id. An empty `names` matches all.
 
-    Some groups consume no topics, such as Kafka Connect's. Such a group is returned only if it is named exactly, or if
-    `with_others` is set. If a `reader` is given, groups with an unavailable coordinator are skipped.
+    Some groups consume no topics, such as Kafka Connect's. Such a group is returned only if `names` has its exact id,
+    or if `with_others` is set. If a `reader` is given, groups with an unavailable coordinator are skipped.
     """
     listed = list_all_groups(client) if reader is None else reader.groups()
     if reader is None and not (names and {*names} <= {each.id for each in listed}):

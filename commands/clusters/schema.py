@@ -217,7 +217,7 @@ def _run_register(options: argparse.Namespace) -> int:
 
 
 def _read_definition(registry: Registry, options: argparse.Namespace) -> Definition:
-    """Returns the schema of the file, with the references of the command line."""
+    """Reads the schema file named on the command line, and adds the schema references given with --reference."""
     definition = read_schema(options.file, options.type)
     references = {each.name: each for each in definition.references or ()}
     for name, subject, version in options.reference:

@@ -301,7 +301,7 @@ def _run_alter(options: argparse.Namespace) -> int:
 
 
 def _list_new_partitions(client: Client, names: Collection[str], count: int | None) -> dict[str, range]:
-    """Returns, by topic name, the partition numbers that would be added if each topic grew to `count` partitions."""
+    """Returns, by topic name, the partition numbers that would be added if the topic grew to `count` partitions."""
     if count is None:
         return {}
     topics = [each for each in all_topics(client) if each.name in names]
@@ -406,7 +406,7 @@ class _Timestamp(int):
 
 
 def _parse_before(options: argparse.Namespace) -> int | _Timestamp | None:
-    """Returns the offset or timestamp before which records are deleted; None for all records."""
+    """Returns the offset or timestamp before which records are to be deleted, or None to delete all records."""
     text: str = options.before.strip()
     if text == END:
         return None

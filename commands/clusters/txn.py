@@ -36,7 +36,7 @@ from protocol.coordinator.partitioning import TRANSACTION_STATE_TOPIC
 IDLE: Final = "20m"
 """The default idle time after which a transaction can count as hanging.
 
-It is above the default transaction.max.timeout.ms of 15 minutes.
+This default is above the default transaction.max.timeout.ms of 15 minutes.
 """
 _STATES: Final = (
     *("Empty", "Ongoing", "PrepareCommit", "PrepareAbort"),

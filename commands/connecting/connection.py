@@ -31,8 +31,8 @@ def open_client(
 ) -> Client:
     """Returns a client for the bootstrap `servers`.
 
-    The client starts from `settings`. The properties file at the path `config` overrides them. The KEY=VALUE texts in
-    `pairs` override the file.
+    The client starts from `settings`. The properties file at the path `config` overrides those settings. The KEY=VALUE
+    texts in `pairs` override the file.
     """
     files = [] if config is None else [config]
     properties = client_properties(*files, servers=servers, of_controllers=of_controllers) | key_values(pairs)
@@ -69,7 +69,8 @@ def client_properties(*files: str, servers: str | None = None, of_controllers: b
 def node_file(file: str) -> NodeFile | None:
     """Returns the parsed file if it is a node's server.properties, or None if it holds a client's properties.
 
-    Raises ClientError if the file is in another format that `barnabas client` writes, such as environment variables.
+    Raises ClientError if the file is in one of the other formats that `barnabas client` writes, such as environment
+    variables.
     """
     properties = read_properties(file)
     check_java_format(file, properties.keys())

@@ -1,9 +1,9 @@
 """Makes librdkafka trust the same certificates as Java clients and our own client.
 
 By default, librdkafka requires each chain to end in a self-signed certificate, so a trust store with the broker's own
-certificate or an intermediate CA does not work. It also matches host names by OpenSSL's rules. librdkafka supports a
-verification callback, but confluent-kafka cannot set one. A librdkafka plugin in our C extension sets it instead.
-Without the extension, librdkafka's defaults apply.
+certificate or an intermediate CA does not work. librdkafka also matches host names by OpenSSL's rules. librdkafka
+supports a verification callback, but confluent-kafka cannot set one. A librdkafka plugin in our C extension sets the
+callback instead. Without the extension, librdkafka's defaults apply.
 """
 
 from __future__ import annotations
@@ -30,8 +30,8 @@ _Verify = ctypes.CFUNCTYPE(
 )
 _OnConfiguration = ctypes.CFUNCTYPE(c_int, c_void_p)
 _kept: Final[list[object]] = []
-"""The callbacks given to librdkafka. They are kept here, never garbage collected, since it may call them at any
-time.
+"""The callbacks given to librdkafka. This list keeps them from being garbage collected, since librdkafka may call them
+at any time.
 """
 
 
@@ -61,8 +61,8 @@ def java_trust_settings(library: ModuleType, trusted: Iterable[str]) -> dict[str
 def _make_verify_callback(trusted: frozenset[bytes]) -> Callable[..., int]:
     """Returns a callback that accepts a broker's certificate chain if it contains one of the `trusted` certificates.
 
-    OpenSSL first calls it for each error in the chain. Then OpenSSL walks from the CA down to the broker's certificate.
-    It verifies each signature, and calls the callback once per certificate.
+    OpenSSL first calls the callback for each error in the chain. Then OpenSSL walks from the CA down to the broker's
+    certificate. OpenSSL verifies each signature, and calls the callback once per certificate.
     """
     unknown: set[int] = set()
     """The ids of the threads that are verifying a certificate chain, and have not yet found a trusted certificate in

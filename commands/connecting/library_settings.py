@@ -1,8 +1,8 @@
 """Translates the properties of Kafka's Java producer and consumer into librdkafka settings.
 
 Java accepts numbers that librdkafka rejects, such as 2147483647 ms for "never" and -1 bytes for the system default.
-Each is clamped to librdkafka's range. Numbers that Java rejects are rejected. Counterpart: ProducerConfig,
-ConsumerConfig.
+Such numbers are clamped to librdkafka's range. A number that Java rejects is an error here too. Counterpart:
+ProducerConfig, ConsumerConfig.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ class _Number(NamedTuple):
     """The smallest value that Kafka's Java client accepts."""
     most: int
     lowest: int
-    """The smallest value to pass to librdkafka, which rejects or reinterprets lower ones."""
+    """The smallest value to pass to librdkafka, which rejects or reinterprets lower values."""
     highest: int
     name: str | None = None
     """The property's name in librdkafka, if it differs from Java's."""
@@ -89,7 +89,7 @@ _LIBRARY_PARTITIONER: Final = "partitioner"
 """The name of librdkafka's `partitioner` property.
 
 librdkafka and Java hash keys differently. Users can set this property to send each key to the same partition as their
-librdkafka producers do.
+own librdkafka-based producers do.
 """
 _ROUND_ROBIN: Final = "org.apache.kafka.clients.producer.RoundRobinPartitioner"
 _LEVELS: Final = tuple(f"compression.{codec}.level" for codec in ("gzip", "lz4", "zstd"))
@@ -135,7 +135,10 @@ def is_of_java(kind: str, key: str) -> bool:
 
 
 def check_numbers(kind: str, properties: Mapping[str, str]) -> dict[str, int]:
-    """Returns the numeric properties, within librdkafka's ranges. Raises ClientError."""
+    """Parses the numeric properties of a Java producer or consumer, and clamps each to librdkafka's range.
+
+    Raises ClientError for a value that Java would reject.
+    """
     return {key: _number(key, properties[key], row) for key, row in _NUMBERS[kind].items() if key in properties}
 
 
@@ -161,7 +164,7 @@ def _of_producer(
 ) -> dict[str, str | int]:
     """Returns the librdkafka producer settings that are derived from several Java properties, such as the partitioner.
 
-    May also raise delivery.timeout.ms in `numbers`, so that it exceeds linger.ms.
+    May also increase delivery.timeout.ms in `numbers`, so that the timeout exceeds linger.ms.
     """
     # By default, partition keys as Java's producer does.
     ignores_keys = _is_true(properties, _IGNORES_KEYS) or bool(properties.get(_PARTITIONER, "").strip())
@@ -185,7 +188,7 @@ def _of_producer(
 def _of_consumer(properties: Mapping[str, str], numbers: dict[str, int], words: dict[str, str]) -> dict[str, str | int]:
     """Returns the librdkafka consumer settings that are derived from other Java properties, such as the assignors.
 
-    Also modifies its arguments: it may raise max.poll.interval.ms in `numbers`, and translate auto.offset.reset in
+    Also modifies its arguments: it may increase max.poll.interval.ms in `numbers`, and translate auto.offset.reset in
     `words`.
     """
     if not properties.get("group.id", "any").strip():

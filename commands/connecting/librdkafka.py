@@ -1,8 +1,8 @@
 """Configures librdkafka (confluent-kafka) from the properties of Kafka's Java clients.
 
-confluent-kafka is an optional dependency, and is imported on demand. Java's property names are translated. Java's
-defaults replace librdkafka's where users would notice a difference: keys go to the same partitions as with Java, and
-the isolation level is read_uncommitted.
+confluent-kafka is an optional dependency, and is imported on demand. Java's property names are translated. Where users
+would notice a difference, Java's defaults are used instead of librdkafka's: keys go to the same partitions as with
+Java, and the isolation level is read_uncommitted.
 """
 
 from __future__ import annotations
@@ -62,7 +62,11 @@ def as_client_errors() -> Iterator[None]:
 
 
 def given_properties(kind: str, options: ParsedOptions, files: Sequence[str], pairs: Sequence[str]) -> dict[str, str]:
-    """Returns the producer or consumer properties. The command line overrides the files."""
+    """Returns the producer or consumer properties that a Kafka tool's command line gives.
+
+    `files` are the names of the options that take a properties file. `pairs` are the names of the options that take
+    KEY=VALUE, which override the files.
+    """
     properties = client_properties(*filter(None, map(options.value, files)), servers=options.value("bootstrap-server"))
     for name in pairs:
         properties |= key_values(options.values(name))
@@ -75,7 +79,7 @@ def given_properties(kind: str, options: ParsedOptions, files: Sequence[str], pa
 def translate_properties(kind: str, properties: Mapping[str, str]) -> dict[str, Any]:
     """Translates Java's properties into librdkafka's. `kind` is producer or consumer.
 
-    librdkafka's messages go to standard error.
+    The returned settings also send librdkafka's error messages to standard error.
     """
     settings: dict[str, Any] = {"logger": _silent(), "error_cb": warn, **library_settings(kind, properties)}
     if security_of(properties).protocol != PLAINTEXT:
@@ -136,7 +140,7 @@ def _login(properties: Mapping[str, str]) -> dict[str, Any]:
 
 
 def warn(error: object) -> None:
-    """librdkafka's error callback: prints a problem while the library keeps retrying."""
+    """Prints a problem as a warning, while librdkafka keeps retrying. This is librdkafka's error callback."""
     text = text_of(error)
     if text.endswith("brokers are down"):
         # librdkafka does not report, for example, that a port expects TLS.
@@ -167,7 +171,7 @@ def warn_of_wrong_address(properties: Mapping[str, str], group: str | None = Non
 def is_refusal(error: Any) -> bool:
     """Whether the error is a permanent authentication, certificate or authorization failure.
 
-    Java's consumers stop at these, while librdkafka keeps retrying.
+    Java's consumers stop at such errors, while librdkafka keeps retrying.
     """
     codes = library().KafkaError
     if error.code() in (codes.TOPIC_AUTHORIZATION_FAILED, codes.GROUP_AUTHORIZATION_FAILED):

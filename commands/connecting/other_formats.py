@@ -1,4 +1,4 @@
-"""Detects a --command-config file that is in the wrong format. Pure.
+"""Detects a --command-config file that is in the wrong format. Does no I/O.
 
 `barnabas client` writes connection settings in several formats, such as environment variables. Some of these files
 parse as properties, but lack the keys of a Java client. With such a file, a command would have no address or no login,
@@ -30,7 +30,7 @@ _JAVA_KEYS: Final = {"bootstrap.servers", "security.protocol", "schema.registry.
 def check_java_format(file: str, keys: Set[str]) -> None:
     """Raises ClientError if `keys` show that the file is in another format than a Java client's properties.
 
-    A file is always accepted if it has a Java client's connection settings, whatever else it contains.
+    A file is always accepted if it contains a Java client's connection settings, whatever else it contains.
     """
     if not keys.isdisjoint(_JAVA_KEYS):
         return

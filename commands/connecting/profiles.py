@@ -85,7 +85,7 @@ def _escape_value(value: str) -> str:
 
 
 def _write_private(path: Path, text: str) -> None:
-    """Replaces a file atomically. It has mode 600 from its first byte on."""
+    """Replaces a file atomically. The new file is created with mode 600, so other users can never read it."""
     from tempfile import NamedTemporaryFile
 
     try:

@@ -31,7 +31,9 @@ DIRECTORY: Final = "BARNABAS_DIR"
 SYSTEM_DIRECTORY: Final = Path("/etc/barnabas")
 ADMIN_FILE: Final = "admin.properties"
 GENERATED_HEADER: Final = "# Written by barnabas"
-"""The first words of a file that Barnabas has generated. An admin.properties without them is never used implicitly."""
+"""The first words of a file that Barnabas has generated. An admin.properties without these words is used only if the
+user names it.
+"""
 
 SERVERS: Final = "bootstrap.servers"
 DEFAULT_PORT: Final = 9092
@@ -44,11 +46,13 @@ class Target(NamedTuple):
     servers: str | None = None
     """The bootstrap servers from an option or an environment variable."""
     config: str | None = None
-    """The path of the client's properties."""
+    """The path of the client's properties file."""
     registry: str | None = None
     """The URL of the schema registry, if an option or an environment variable gives one."""
     saved_as: str | None = None
-    """If `config` is a saved connection, its description for messages, such as `profile staging`."""
+    """A description of `config` for messages, such as `profile staging`. Set only if `config` is a profile or the
+    generated admin.properties.
+    """
     hint: str | None = None
     """A sentence that says why a profile or admin.properties was not used.
 
@@ -96,9 +100,10 @@ class Target(NamedTuple):
         return client_properties() | trust
 
     def explain(self, *, is_unreachable: bool) -> str | None:
-        """Returns a sentence to append to an error, or None.
+        """Returns a sentence that says which profile or admin.properties was used or skipped, to append to an error
+        message.
 
-        It says which profile or admin.properties was used or skipped.
+        Returns None if there is nothing to add.
         """
         if self.saved_as is not None:
             return f"The command used {self.saved_as}."
@@ -108,7 +113,8 @@ class Target(NamedTuple):
 def resolve_target(
     servers: str | None = None, config: str | None = None, registry: str | None = None, profile: str | None = None
 ) -> Target:
-    """Returns the target for the values of -b, --command-config, --schema-registry and --profile.
+    """Decides which cluster and credentials a command uses, from the values of -b, --command-config, --schema-registry
+    and --profile.
 
     Raises ClientError.
     """
@@ -136,13 +142,13 @@ def resolve_target(
 
 
 def with_default_port(servers: str) -> str:
-    """Adds Kafka's port to each address that has none."""
+    """Adds Kafka's default port to each address that has none."""
     entries = (entry.strip() for entry in servers.split(","))
     return ",".join(f"{entry}:{DEFAULT_PORT}" if _HOST_ALONE.fullmatch(entry) else entry for entry in entries)
 
 
 def selected_profile() -> str | None:
-    """Returns the name of the profile that applies without --profile."""
+    """Returns the name of the profile that applies when --profile is not given, or None if no profile is selected."""
     name = _variable(PROFILE) or current_profile()
     return None if name == NO_PROFILE else name
 

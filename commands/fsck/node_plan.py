@@ -59,9 +59,9 @@ def plan_node(
 def _node_of(metadata: SalvagedMetadata, directory: str, identities: Mapping[str, MetaProperties]) -> int | None:
     """Returns the id of the node that owns the log directories, or None if it is unknown.
 
-    The first choice is the broker that has registered the directories in the cluster metadata. Next comes the node id
-    in a meta.properties, starting with the file in `directory`. Finally, if the cluster has only one node, its id is
-    used.
+    Three sources are tried in order. The first is the broker that has registered the directories in the cluster
+    metadata. Next comes the node id in a meta.properties, starting with the file in `directory`. Finally, if the
+    cluster has only one node, its id is used.
     """
     ids = {each.directory_id for each in identities.values()}
     brokers = metadata.image.cluster.brokers

@@ -1,7 +1,7 @@
 """Checks that the owner of a log directory can read and write everything in it.
 
-If the node was ever started as another user, often root, it has left files that the owner cannot open. A repair that
-runs as root can leave such files too, so `fsck --repair` ends with this check.
+If the node was ever started as another user, often root, that run has left files that the owner cannot open. A repair
+that runs as root can leave such files too, so `fsck --repair` ends with this check.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ class PermissionProblem(NamedTuple):
     path: str
     problem: str
     is_owned: bool
-    """Whether the file belongs to the owner of the log directory, who can then change its mode."""
+    """Whether the file belongs to the owner of the log directory, who can then change the file's mode without root."""
     mode: int
     """The mode that the file needs, so that its owner can read and write it."""
 

@@ -41,9 +41,9 @@ _SIZE_MAX: Final = 1 << 20
 
 
 def check(prefix: Path, *, warns_of_levels: bool) -> None:
-    """Exits with an error message if the release installed in `prefix` cannot safely be replaced by the older release.
+    """Exits with an error message if the release installed in `prefix` cannot safely be downgraded.
 
-    The older release is the one whose Python is running this function.
+    The target of the downgrade is the older release whose Python is running this function.
     """
     units = _find_units(prefix)
     if not _reads_encrypted_backup():
@@ -71,7 +71,9 @@ def _is_system(prefix: Path) -> bool:
 
 
 def _find_units(prefix: Path) -> dict[Path, str]:
-    """Returns the texts of the node's unit and its drop-ins, if the service belongs to this installation."""
+    """Returns the texts of the node's systemd unit and its drop-ins, by path, if the service belongs to the
+    installation in `prefix`.
+    """
     units = {}
     for file in (UNIT, *sorted(UNIT.parent.glob(f"{UNIT.name}.d/*.conf"))):
         with suppress(OSError):  # Only root may switch an installation with a service, and root can read them.

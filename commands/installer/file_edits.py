@@ -1,4 +1,7 @@
-"""Records and applies an upgrade's edits to generated files, key by key, so that a rollback keeps later changes."""
+"""Records and applies the edits that an upgrade makes to the configuration files that `barnabas init` generated.
+
+Edits are recorded key by key, so that a rollback keeps the changes that users made after the upgrade.
+"""
 
 from __future__ import annotations
 

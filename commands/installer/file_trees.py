@@ -1,4 +1,6 @@
-"""Compares two folders, and repairs one from the other while processes run from it. Symbolic links are not followed."""
+"""Compares two folders, and repairs the damaged one from the intact one, even while processes run from the damaged
+folder. Symbolic links are not followed.
+"""
 
 from __future__ import annotations
 

@@ -82,9 +82,11 @@ def _check_nothing_is_overwritten(releases: Releases, environment: Path | None) 
 
 
 def _run_downgrade_checks(releases: Releases) -> None:
-    """Runs the installed release's downgrade checks against this release, and raises SetupError if they fail.
+    """Runs the installed release's downgrade checks before an older package replaces it. Raises SetupError if they
+    fail.
 
-    Only the installed release knows which of its features this release may lack. Release 0.5.0 has no downgrade checks.
+    Only the installed release knows which of its features the older release may lack. Release 0.5.0 has no downgrade
+    checks.
     """
     checks = releases.current / CHECKS_FILE
     if checks.exists():

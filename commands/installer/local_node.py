@@ -1,4 +1,7 @@
-"""Controls this machine's node and watcher services during an upgrade, and queries their cluster."""
+"""Controls this machine's systemd services during an upgrade, and queries their cluster.
+
+The services are the node and the watcher (`doctor --watch`).
+"""
 
 from __future__ import annotations
 
@@ -61,7 +64,7 @@ class LocalNode:
     def plan_stop_check(self, plan: Plan, timeout_s: float) -> str | None:
         """Adds a step to the plan that waits until the node can stop safely.
 
-        Stopping some nodes causes an outage even in a healthy cluster, for example a node with a partition's only
+        Some nodes cannot stop without an outage even in a healthy cluster, for example a node with a partition's only
         replica. Returns a description of that outage for the user to confirm, or None if there would be no outage.
         """
         if not self.has_key:
@@ -126,9 +129,9 @@ class LocalNode:
 
 
 def _read_command_lines() -> dict[str, str]:
-    """Returns the ExecStart of the node's and the watcher's units.
+    """Returns the ExecStart lines of the systemd units of the node and of `doctor --watch`, by unit name.
 
-    Units and drop-ins are read from disk, because an interrupted command may not have reloaded them.
+    Units and drop-ins are read from disk, because an interrupted command may not have told systemd to reload them.
     """
     lines = {}
     for unit in (NODE_UNIT, WATCH_UNIT):
@@ -162,8 +165,8 @@ def _read_state(unit: str) -> NodeState:
 
 
 def _restart(unit: str) -> None:
-    """Restarts a systemd unit, and waits until the old process has ended, so that it is not mistaken for the new
-    one.
+    """Restarts a systemd unit, and waits until the old process has ended, so that later checks do not mistake the old
+    process for the new one.
     """
     old = _show(unit)["InvocationID"]
     with suppress(SetupError):  # It fails for a unit that is not loaded.

@@ -12,7 +12,10 @@ from pathlib import Path
 
 
 def find_processes(folder: Path, ignored_units: Collection[str] = ()) -> list[int]:
-    """Returns the other processes that have loaded a program or a library from the folder."""
+    """Returns the ids of the processes that have loaded a program or a library from the folder.
+
+    This process and the processes of the systemd units in `ignored_units` are left out.
+    """
     wanted = os.fsencode(f" {folder.resolve()}/")
     found = []
     for process in Path("/proc").glob("[0-9]*"):

@@ -40,7 +40,7 @@ EXECUTABLE: Final = 0o755
 _FIRST_WITH_LEVEL_WARNING: Final = "0.6.0"
 """The first release that warns, during a rollback, that feature levels were not checked.
 
-In a rollback to an earlier release, the rollback script prints this warning instead.
+In a rollback to an earlier release, the rollback script prints the warning itself.
 """
 _TEMPORARY: Final = ".barnabas-temporary"
 """The name of the installer's temporary folder. Only the process that holds the installation's lock uses the folder.
@@ -103,7 +103,7 @@ class Releases:
 
     def store(self, release: str, unpacked: Path) -> None:
         """Stores an unpacked release under `releases/`. Files are hard-linked, not moved, because this process runs
-        from them.
+        from the `unpacked` folder.
         """
         if found := find_node_folders(self.folder / release):
             raise SetupError(f"{found[0]} has a node's files, and is inside a damaged release: move it away first")
@@ -115,7 +115,7 @@ class Releases:
         """Stores a virtual environment as the release `venv`, so that a rollback can return to it.
 
         A rollback is run by the release that it returns to, but the environment's Barnabas may be too old to have an
-        installer. So this release's installer is copied there from the folder `code`.
+        installer. So this release's installer is copied into the stored release, from the folder `code`.
         """
         temporary = self._clear_temporary()
         shutil.copytree(code, temporary / "installer", ignore=shutil.ignore_patterns("__pycache__"))
@@ -128,8 +128,8 @@ class Releases:
     def _publish(self, temporary: Path, release: str) -> None:
         """Renames the prepared folder `temporary` to `releases/<release>`.
 
-        If that folder already exists, only its differing files are replaced. It is never deleted first, because it may
-        be running, or needed for a rollback.
+        If that folder already exists, only its differing files are replaced. The folder is never deleted first, because
+        processes may be running from it, or a rollback may need it.
         """
         make_folder(self.folder, EXECUTABLE)
         run_tool("sync", "-f", str(temporary))
@@ -192,7 +192,9 @@ class Releases:
         return sorted(each.parent for each in self.folder.glob(f"*/{RELEASE_FILE}"))
 
     def list_leftovers(self) -> list[Path]:
-        """Returns the folders that killed installers have unpacked."""
+        """Returns the temporary folders of unpacked packages that were left behind because their installer was
+        killed.
+        """
         found = self.prefix.glob(f"{_UNPACKED}*")
         return [each for each in found if not _is_held_by_package(each)]
 
@@ -228,7 +230,8 @@ class Releases:
 def find_node_folders(folder: Path) -> list[Path]:
     """Returns the folders below `folder` that hold a node's data or cluster key, and so must not be deleted.
 
-    `barnabas serve` puts its data into the working directory, which may have been one of the program's folders.
+    `barnabas serve` puts its data into the working directory, and a user may have run it inside the installation's
+    folders.
     """
     return [each.parent for name in ("meta.properties", "cluster.key") for each in folder.rglob(name)]
 
@@ -244,7 +247,9 @@ def _is_held_by_package(unpacked: Path) -> bool:
 
 
 def _write_if_changed(file: Path, content: bytes, mode: int) -> None:
-    """Writes a file unless it already has this content, so that repeating a finished command works on a full disk."""
+    """Writes a file unless it already has this content, so that a finished installer command can be repeated even on a
+    full disk.
+    """
     if not (file.exists() and file.read_bytes() == content):
         write_file(file, content, mode)
 

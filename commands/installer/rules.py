@@ -1,4 +1,4 @@
-"""Decides what an installation, an upgrade or a rollback still has to do, and what it may do. Pure."""
+"""Decides what an installation, an upgrade or a rollback still has to do, and what it may do. Does no I/O."""
 
 from __future__ import annotations
 
@@ -44,7 +44,8 @@ class FileEdit(Struct, frozen=True):
     def select_changes(self, present: Mapping[str, str]) -> dict[str, str | None]:
         """Returns the part of this edit that can still be applied, as the new value for each key.
 
-        `present` has the file's current values. A key is left out if its current value differs from its value in `old`.
+        `present` has the file's current values. A key is left out if its current value differs from its value in
+        `self.old`, which is the value before the edit.
         """
         return {key: value for key, value in self.new.items() if present.get(key) == self.old[key]}
 
@@ -53,7 +54,9 @@ class Phase(Enum):
     PREPARED = "prepared"
     """The upgrade is recorded, but links, files and services are still those of the previous release."""
     SWITCHING = "switching"
-    """The switch has begun: each link, file and service may belong to either release."""
+    """The switch between releases has begun. Each link, file and service may belong to the old release or to the new
+    one.
+    """
     RESTARTED = "restarted"
     DONE = "done"
 
@@ -180,8 +183,8 @@ def classify_unit(active_state: str, sub_state: str) -> NodeState:
 
 
 def describe_pause(node_id: int, voters: Collection[int], partitions: Iterable[PartitionState]) -> str | None:
-    """Describes the outage that stopping the node would cause even if the cluster is healthy, as when it has a
-    partition's only replica.
+    """Describes the outage that stopping the node would cause even in a healthy cluster, for example because the node
+    has a partition's only replica.
 
     Returns None if the node can stop without an outage.
     """

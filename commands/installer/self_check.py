@@ -1,4 +1,6 @@
-"""Checks that this release can run a node on this machine. The check has its own process, as a library may crash it."""
+"""Checks that this release can run a node on this machine. The check runs in a separate process, because loading a
+library may crash that process.
+"""
 
 from __future__ import annotations
 

@@ -42,9 +42,10 @@ class Switch:
         self._upgrade = upgrade
 
     def run(self, plan: Plan, options: argparse.Namespace, file_changes: Sequence[str] = ()) -> None:
-        """Adds the remaining steps of the switch to `plan`, and executes the plan.
+        """Adds the remaining steps of the upgrade or rollback to `plan`, and executes the plan.
 
-        `plan` may already have steps, which run first. `file_changes` describes an upgrade's edits.
+        `plan` may already have steps, which run first. `file_changes` has lines for the user that describe an upgrade's
+        edits of configuration files.
         """
         upgrade = self._upgrade
         if upgrade.is_going_back:
@@ -93,9 +94,10 @@ class Switch:
         self._releases.write_rollback_command(self._upgrade)
 
     def _switch(self) -> None:
-        """Activates the target release. An upgrade then edits the generated files; a rollback undoes the edits first.
+        """Activates the target release, and changes the generated configuration files to match it.
 
-        With this order, the older release never starts with the newer release's files, even if the machine reboots
+        An upgrade edits the files after activating the newer release. A rollback undoes those edits before activating
+        the older release. So the older release never starts with the newer release's files, even if the machine reboots
         midway.
         """
         upgrade = self._upgrade

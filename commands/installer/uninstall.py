@@ -63,9 +63,9 @@ def run(options: argparse.Namespace) -> None:
 
 
 def list_program_paths(releases: Releases) -> list[Path]:
-    """Returns the program's paths in the order of deletion.
+    """Returns the paths of the installed Barnabas program, in the order in which to delete them.
 
-    The paths that `uninstall` itself needs come last, so that it can be repeated after an interruption.
+    The paths that `uninstall` itself needs come last, so that the command can be repeated after an interruption.
     """
     prefix = releases.prefix
     stored = releases.list_stored()
@@ -111,8 +111,8 @@ def check_nothing_else_is_deleted(paths: Iterable[Path], kept: Mapping[str, str]
 
 
 def remove_program(releases: Releases, paths: Sequence[Path]) -> None:
-    """Deletes the program's paths, and its folders if they are empty. Afterwards this process cannot import
-    anything.
+    """Deletes the program's paths, and then the installation's folders if they are empty. Afterwards this process
+    cannot import any more modules.
     """
     for each in paths:
         releases.remove(each)

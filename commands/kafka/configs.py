@@ -75,7 +75,10 @@ OPTIONS: Final = Options(
 class EntityKind(NamedTuple):
     resource_type: int
     source: int | None
-    """The config source of a value that was set for this specific entity."""
+    """The `config_source` that DescribeConfigs reports for a value set directly on an entity of this kind.
+
+    If it is None, the tool shows the values from all sources.
+    """
 
 
 TOPICS, BROKERS, LOGGERS, CLIENT_METRICS, GROUPS = "topics", "brokers", "broker-loggers", "client-metrics", "groups"

@@ -1,4 +1,5 @@
-"""Adds the default cluster's connection options to a Kafka tool's command line that has none.
+"""Adds the default cluster's connection options to a Kafka tool's command line, if the user gave no such options. The
+default cluster is the one that other `barnabas` commands would use.
 
 Apache Kafka rejects a command line without connection options, so this changes nothing for existing scripts.
 """

@@ -16,7 +16,9 @@ from protocol.errors import ErrorCode
 
 
 def delete_and_report(client: Client, group: str, topics: Sequence[str]) -> None:
-    """Deletes a group's offsets, and prints the result for each partition. Each topic is a name, or `topic:0,1`."""
+    """Deletes a group's offsets, and prints the result for each partition. Each item of `topics` is a topic name, or a
+    topic with partitions, as in `orders:0,1`.
+    """
     named = [partition for topic in topics if ":" in topic for partition in partitions_of(topic)]
     whole = [topic for topic in topics if ":" not in topic]
     there = leaders(client, whole)

@@ -1,4 +1,4 @@
-"""The moves between log directories of `kafka-reassign-partitions`."""
+"""Moves replicas between a broker's log directories, for `kafka-reassign-partitions`."""
 
 from __future__ import annotations
 
@@ -45,7 +45,9 @@ class DirectoryMoves:
         return bool(moving)
 
     def progress(self) -> tuple[list[str], bool]:
-        """Returns a line for each move, and whether any is in progress."""
+        """Returns a status line for each move between log directories, and whether any of the moves is still in
+        progress.
+        """
         current, future = self._observe()
         lines = []
         for replica, target in sorted(self._targets.items()):
@@ -74,8 +76,8 @@ class DirectoryMoves:
         )
 
     def _move(self, targets: Paths) -> None:
-        """Starts moving replicas to the `targets` directories. Retries while a broker has not yet created a new
-        replica.
+        """Starts moving replicas to the `targets` directories. If a broker has not yet created a newly assigned
+        replica, the request is retried.
         """
         deadline_s = time.monotonic() + self._timeout_s
         for broker in self.brokers:

@@ -94,7 +94,7 @@ class GroupTool(NamedTuple):
     options: Options
     states: Sequence[str]
     failure_code: int = 0
-    """The exit code after the cluster has refused something."""
+    """The tool's exit code when a request to the cluster fails."""
     topic_option: str = "topic"
     all_topics_option: str = "all-topics"
 
@@ -125,7 +125,10 @@ class GroupTool(NamedTuple):
         return action
 
     def run(self, options: ParsedOptions, act: Callable[[Client, str, ParsedOptions], None]) -> int:
-        """Validates the command line, and calls `act` with its action."""
+        """Validates the command line, connects to the cluster, and calls `act`. Returns the exit code.
+
+        `act` receives the client, the action that the command line selects (such as `list`), and the options.
+        """
         action, timeout_ms = self.checked_action(options), options.number("timeout")
         settings = Settings(
             api_timeout_s=TIMEOUT_S if timeout_ms is None else timeout_ms / 1000,
@@ -163,9 +166,10 @@ class GroupTool(NamedTuple):
             raise ClientError(exception(error.code, str(error))) from error
 
     def delete(self, client: Client, groups: Collection[str], separator: str) -> list[str]:
-        """Deletes groups, prints the result, and returns the deleted ones.
+        """Deletes groups, prints the result, and returns the ids of the deleted groups.
 
-        `separator` joins their names in the report. The share and streams tools skip groups of other types.
+        `separator` joins their names in the report. `kafka-share-groups` and `kafka-streams-groups` do not delete a
+        group of another type, and report it as a failure.
         """
         own = groups if self.type == CONSUMER else {each.id for each in self.listed(client)}
         failed = {group: f"Group '{group}' is not a {self.type} group." for group in groups if group not in own}

@@ -1,7 +1,7 @@
 """The repartition and changelog topics that `kafka-streams-groups` deletes.
 
-An application can declare any topic as internal. To be safe, a topic is deleted only if it is also named as Kafka
-Streams names its internal topics.
+An application can declare any topic as internal. To be safe, a topic is deleted only if its name also follows Kafka
+Streams' naming scheme for internal topics.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ _ENDING: Final = re.compile(
 def of(client: Client, groups: Collection[str]) -> dict[str, list[str]]:
     """Returns the existing repartition and changelog topics of each streams group, by group id.
 
-    An application's input topics are left out, even if it also uses one of them as a changelog.
+    An application's input topics are left out, even if the application also uses one of them as a changelog.
     """
 
     def find(group: str) -> list[str]:
@@ -57,8 +57,8 @@ def inferred(group: str, topics: Iterable[str]) -> list[str]:
 
 
 def delete(client: Client, topics: Mapping[str, Iterable[str]]) -> list[str]:
-    """Deletes the internal topics of groups, printing an error for each failure. Returns the groups without
-    failures.
+    """Deletes the internal topics of streams groups, and prints an error for each failure. `topics` is keyed by group
+    id. Returns the groups whose topics were all deleted.
     """
     pairs = [(group, topic) for group, of_group in topics.items() for topic in of_group]
     failed = set()

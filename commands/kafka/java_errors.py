@@ -1,4 +1,4 @@
-"""Formats errors as Kafka's tools do, for scripts that match the exception or its message."""
+"""Formats errors as Kafka's tools do, for scripts that search the output for the Java exception's name or message."""
 
 from __future__ import annotations
 

@@ -118,7 +118,9 @@ def _lines(source: Source) -> Iterator[bytes]:
 
 
 def _check_different(separators: Mapping[str, str]) -> None:
-    """Raises ClientError if two separators of headers are the same."""
+    """Raises ClientError if two of the configured separators for record headers are equal. `key.separator` is not
+    compared.
+    """
     names = [name for name in separators if name != "key.separator"]
     for number, name in enumerate(names):
         for other in names[number + 1 :]:

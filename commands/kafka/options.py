@@ -118,7 +118,7 @@ class Options:
         return UsageError(f"{text}\n{examples_text(self._command)}".rstrip())
 
     def rows(self) -> list[tuple[str, str]]:
-        """Returns each option with its value placeholder and its help."""
+        """Returns a pair for each option: its name with the placeholder for its value, and its help text."""
         return [(_format_option(option), option.help) for option in self._options.values()]
 
     def _option(self, name: str) -> Option:

@@ -42,7 +42,7 @@ def read_json(file: str, kind: type[T]) -> T:
 
 def read_partitions(file: str, entry: type[Entry]) -> dict[TopicPartition, Entry]:
     """Reads a JSON file with a `partitions` list, and returns its entries sorted by partition. Raises ClientError if
-    invalid.
+    the file is invalid.
     """
     entries: list[Entry] = read_json(file, _PartitionFile[entry]).partitions  # type: ignore[valid-type]
     names = [TopicPartition(each.topic, each.partition) for each in entries]

@@ -1,5 +1,6 @@
-"""`kafka-configs` for users, clients and addresses: their quotas. Counterpart: ConfigCommand.alterQuotaConfigs,
-ConfigCommand.describeQuotaConfigs."""
+"""`kafka-configs` for the quotas of users, clients and IP addresses. Counterpart: ConfigCommand.alterQuotaConfigs,
+ConfigCommand.describeQuotaConfigs.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +34,7 @@ _KINDS: Final = {
 _OF_CLIENTS: Final = ("producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate")
 _OF_IPS: Final = ("connection_creation_rate",)
 DEFAULT: Final = ""
-"""The name that stands for all entities without quotas of their own."""
+"""The entity name that selects the default quota, which applies to all entities without a quota of their own."""
 
 
 def describe(client: Client, kinds: Sequence[str], names: Sequence[str]) -> None:

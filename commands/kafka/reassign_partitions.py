@@ -1,4 +1,5 @@
-"""`kafka-reassign-partitions`: proposes, starts, verifies and cancels moves. Counterpart: ReassignPartitionsCommand.
+"""`kafka-reassign-partitions`: proposes, starts, verifies and cancels partition reassignments. Counterpart:
+ReassignPartitionsCommand.
 
 `--generate` uses the planner of `barnabas cluster reassign`, which moves as few replicas as possible. Kafka's tool
 instead places all replicas again at random. Throttles are set and cleared exactly as Kafka's tool does it, so a

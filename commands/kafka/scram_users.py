@@ -23,7 +23,11 @@ def describe(client: Client, names: Sequence[str]) -> None:
 
 
 def alter(client: Client, user: str, added: Mapping[str, str], deleted: Sequence[str]) -> None:
-    """Sets and removes passwords. `added` has texts such as `iterations=8192,password=secret`."""
+    """Sets and removes a user's SCRAM passwords.
+
+    `added` maps each mechanism to a text such as `iterations=8192,password=secret`. `deleted` lists the mechanisms to
+    remove.
+    """
     if not user:
         raise UsageError("A password needs a user name; it cannot be set for the default user")
     others = [key for key in (*added, *deleted) if key not in MECHANISMS]

@@ -52,13 +52,13 @@ class StoppableInput:
         return self._take(size if found < 0 else min(size, found + len(end)))
 
     def exactly(self, size: int, /) -> bytes:
-        """Returns the requested number of bytes, or the rest of the input."""
+        """Returns the requested number of bytes, or fewer if the input ends first."""
         while len(self._read) < size and self._read_more():
             pass
         return self._take(min(size, len(self._read)))
 
     def skip(self, mark: bytes) -> bool:
-        """Skips `mark` if the input continues with it, and returns whether it did."""
+        """Consumes the bytes `mark` if they come next in the input. Returns whether they were there."""
         while len(self._read) < len(mark) and mark.startswith(self._read) and self._read_more():
             pass
         return self._read.startswith(mark) and bool(self._take(len(mark)))

@@ -1,7 +1,7 @@
 """`kafka-streams-groups`: list, describe and delete streams groups, and change their offsets.
 
 Like Kafka's tool, it cannot describe a stopped application or set offsets that do not exist yet; `barnabas group` does
-both. It deletes an internal topic only if the topic is named as Kafka Streams names them.
+both. It deletes an internal topic only if the topic's name follows Kafka Streams' naming scheme.
 
 Counterpart: StreamsGroupCommand.
 """

@@ -12,7 +12,7 @@ from commands.examples import CommandParser
 
 
 class Parser(CommandParser):
-    """Exits with 1 on a usage error, as Kafka's tools do."""
+    """An argument parser that exits with 1 on a usage error, as Kafka's tools do."""
 
     def error(self, message: str) -> NoReturn:
         self.print_usage(sys.stderr)

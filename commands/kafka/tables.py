@@ -29,5 +29,5 @@ def lines(columns: Sequence[Column], rows: Iterable[Sequence[object]]) -> list[s
 
 
 def print_apart(table: Iterable[str]) -> None:
-    """Prints a table with an empty line before it, as tables of groups have."""
+    """Prints an empty line and then a table, as Kafka's group tools do."""
     print("", *table, sep="\n")

@@ -13,7 +13,9 @@ _RULE: Final = re.compile(r"([^:,]*)(?::(?:(\d*)|(\d*)-(\d*)))?", re.ASCII)
 
 
 def topic_pattern(text: str) -> re.Pattern[str]:
-    """Compiles a topic filter into a regular expression for whole names. A comma in the filter means "or"."""
+    """Compiles a topic filter into a regular expression that must match a whole topic name. A comma in the filter means
+    "or".
+    """
     pattern = text.strip().replace(",", "|").replace(" ", "").strip("\"'")
     try:
         return re.compile(pattern)
@@ -24,7 +26,8 @@ def topic_pattern(text: str) -> re.Pattern[str]:
 def partition_rule(text: str) -> Callable[[TopicPartition], bool]:
     """Parses --topic-partitions into a predicate on partitions.
 
-    The text is a comma-separated list of rules such as `topic`, `topic:1`, `topic:0-3` (without 3), `topic:5-` or `:0`.
+    The text is a comma-separated list of rules such as `topic`, `topic:1`, `topic:0-3` (partitions 0 to 2), `topic:5-`
+    or `:0`.
     """
     rules = [_rule(part) for part in text.split(",")]
     return lambda partition: any(rule(partition) for rule in rules)

@@ -284,7 +284,10 @@ def _replication_factor(partition: Partition, move: Reassignment | None) -> int:
 
 
 def _require_topics(client: Client, options: ParsedOptions) -> list[str]:
-    """Returns the matching topics. It is an error if a name was given and none matches."""
+    """Returns the topics that match --topic.
+
+    Raises ValueError if --topic matches nothing, unless --if-exists is given.
+    """
     names = _match_topics(client, options)
     topic = options.value("topic")
     if topic and not names and not options.has("if-exists"):

@@ -2,7 +2,7 @@
 
 Each command has a module in which `add` defines its arguments, and `run` returns its exit code.
 
-The top-level parser imports all of them, so each imports its dependencies only when it runs.
+The top-level parser imports all of these modules. So each module imports its dependencies only when its command runs.
 """
 
 from __future__ import annotations

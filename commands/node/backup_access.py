@@ -1,4 +1,4 @@
-"""Finds the secret of an encrypted backup for the commands that take a URL."""
+"""Finds the secret of an encrypted backup for the commands that take a backup URL."""
 
 from __future__ import annotations
 
@@ -55,8 +55,8 @@ def find_secret(location: StoreLocation, key_file: Path | None, config: NodeConf
 def _find_own_secret(location: StoreLocation) -> BackupSecret | None:
     """Returns the backup secret from this machine's cluster key file, for opening the backup at `location`.
 
-    Returns None if the file has no secret. If `location` is not the file's own backup URL, the backup is first opened
-    without a secret. If that works, the backup is unencrypted, and the result is None too.
+    Returns None if the file has no secret. Also returns None for an unencrypted backup at a different URL than the one
+    in the file. To find that out, this function tries to open such a backup without a secret.
     """
     from restore.store_access import open_retrying_backup
     from storage.backup.secret_check import BackupSecretError, check_secret

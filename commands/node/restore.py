@@ -125,7 +125,7 @@ def parse_time(text: str) -> TypedTime:
 
 
 def say_time_zone(option: str, time: TypedTime) -> None:
-    """If the user typed a time without a zone, prints that it was read as local time.
+    """If the user typed a time without a zone, prints a note that the time is interpreted as local time.
 
     The user might expect UTC, because backup points are shown in UTC.
     """

@@ -1,7 +1,7 @@
 """The summary that a plain `barnabas serve` prints on a terminal, in place of the log's INFO lines.
 
-The whole log is printed instead if the output goes to a file, a pipe or a container's log, where programs read it. It
-is also printed for a multi-node cluster or a secured node, where operators need it.
+The whole log is printed instead if the output goes to a file, a pipe or a container's log, where programs read it. The
+whole log is also printed for a multi-node cluster or a secured node, where operators need the details.
 """
 
 from __future__ import annotations
@@ -111,7 +111,10 @@ def _local_address(endpoint: Endpoint) -> str:
 
 
 def _is_default_target(address: str) -> bool:
-    """Whether a command without -b reaches this node. A profile or a variable may lead it to another cluster."""
+    """Whether a command without -b would connect to the node at `address`.
+
+    A profile or an environment variable may direct such a command to another cluster.
+    """
     try:
         return address in DEFAULT_ADDRESSES and resolve_target().is_default_node
     except ClientError:

@@ -2,6 +2,6 @@
 
 Start with `read_loop.py` for `barnabas consume`, and with `writer.py` for `barnabas produce`.
 
-`csv_cells.py` reads a CSV cell, and `csv_changes.py` uses it to warn of values that an export and import would change.
-A format for binary keys and values is a row in `admin/formats.py`.
+`csv_cells.py` reads a CSV cell, and `csv_changes.py` uses that module to warn about values that an export and import
+would change. To add a format for binary keys and values, add a row in `admin/formats.py`.
 """

@@ -23,7 +23,9 @@ SHARE_ISOLATION: Final = "share.isolation.level"
 
 
 class AbortedWarning:
-    """Warns once per topic that the output may contain aborted records, when it sees a transactional batch."""
+    """Warns that the output may contain aborted records. The first transactional batch of each topic causes the
+    warning.
+    """
 
     remedy = "--read-committed leaves them out"
 
@@ -41,7 +43,9 @@ class AbortedWarning:
 
 
 class QueueAbortedWarning(AbortedWarning):
-    """Warns about aborted records in a share group's output, unless its share.isolation.level is read_committed."""
+    """Warns about aborted records in a share group's output, unless the group's share.isolation.level is
+    read_committed.
+    """
 
     def __init__(self, client: Client, group: str) -> None:
         super().__init__()

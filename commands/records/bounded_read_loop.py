@@ -28,17 +28,17 @@ DISCOVERY_INTERVAL_S: Final = 10.0
 
 
 class Bounds(NamedTuple):
-    """The offsets or the time at which reading each partition ends."""
+    """The limits at which `consume` stops reading each partition: end offsets, or an end time."""
 
     offsets: Mapping[TopicPartition, int] = {}
-    """The exclusive end offsets."""
+    """The offset at which reading stops in each partition. The record at that offset is not printed."""
     is_end_enough: bool = False
     """Whether to stop reading a partition at the end of its log, even if its end offset in `offsets` has not been
     reached.
     """
     unstable: Collection[TopicPartition] = ()
-    """The partitions that have an open transaction before their end offset. A read_committed consumer stops early
-    there.
+    """The partitions that have an open transaction before their end offset. A read_committed consumer stops at that
+    transaction, before it reaches the end offset.
     """
     times: TimeRange | None = None
     find_later: Callable[[], Bounds] | None = None
@@ -101,9 +101,9 @@ class BoundedReadLoop(ReadLoop):
         self._print_records = print_records
         self._done: set[TopicPartition] = set()
         self._at_end: Offsets = {}
-        """The positions of the partitions that were at their end in the last fetch."""
+        """The consumer's position in each partition whose last fetch reached the end of the log."""
         self._assigned: set[TopicPartition] | None = None
-        """The partitions currently assigned, or None if the consumer must be asked for them again."""
+        """The partitions currently assigned, or None if the assignment must be read from the consumer again."""
         self._looks_next_s = time.monotonic() + DISCOVERY_INTERVAL_S
         self._has_group = starts is None
         self.is_partial = False

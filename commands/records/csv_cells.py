@@ -1,7 +1,8 @@
 """Converts the text of a CSV cell to the JSON value of a field type.
 
 Numbers and dates have regional forms, so a cell such as `1,234` or `01/02/2026` can be ambiguous. A command line option
-decides how to read it, or else the file's unambiguous cells do. If neither does, the cell is rejected.
+can say how to read such a cell. Without the option, the notation is inferred from the file's unambiguous cells. If that
+fails too, the cell is rejected.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ _JSON_MESSAGES: Final = ("google.protobuf.Struct", "google.protobuf.ListValue", 
 _R_POWER_OF_TEN: Final = re.compile(r"-?[1-9]e\+\d\d", re.ASCII)
 """Matches round integers as R writes them, such as 1e+05 for 100000.
 
-These are exact. In contrast, a spreadsheet writes a capital E, and may have rounded the number.
+Such numbers are exact. In contrast, a spreadsheet writes a capital E, and may have rounded the number.
 """
 
 _BOOLEANS: Final = {
@@ -80,7 +81,8 @@ class Convention:
         notation.
 
         The first cell that is valid in only one notation decides the file's notation. If an ambiguous cell such as
-        `1,234` comes first, `later_cells` are searched for an unambiguous one. If there is none, `default` applies.
+        `1,234` comes first, the cells from `later_cells` are searched for an unambiguous one. If there is none, the
+        notation `default` applies.
 
         Raises CellError if the cell stays ambiguous, or does not follow the file's notation.
         """
@@ -113,7 +115,7 @@ class CellParser:
         """Creates a parser for the cells of one CSV file.
 
         For an ambiguous cell such as `1,234`, the parser looks ahead by calling `later_cells` with a set of field
-        kinds. The function must return the cells of those kinds from the current row onward.
+        kinds. `later_cells` must return the cells of those kinds from the current row onward.
         """
         self._later_cells = later_cells
         self._delimiter = delimiter

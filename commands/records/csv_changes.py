@@ -33,7 +33,8 @@ class ChangeDetector:
         self._parser = CellParser(lambda _: (), ",", decimal_mark=".")
         self._warned: set[str] = set()
         self._common_fields: dict[int, tuple[FieldType | None, set[str]]] = {}
-        """For each schema seen so far, a pair: the schema's type, and the fields that all its records have had.
+        """For each schema seen so far, a pair: the schema's type, and the names of the fields that were present in
+        every record of that schema.
 
         The key is `id()` of the type.
         """
@@ -131,10 +132,11 @@ def _find_field(record: FieldType | None, name: str) -> FieldType | None:
 
 
 def _is_certain(raw: bytes, cell: str, field: FieldType) -> bool:
-    """Whether `produce` will obviously read a CSV cell back as the original value `raw`, so that no check is needed.
+    """Whether a CSV cell is sure to be parsed back into the original JSON value `raw` by `produce`, so that the cell
+    needs no check.
 
-    This holds for text in a string field, and for objects and arrays. It also holds for the number and time types that
-    only Avro and Protobuf have.
+    This is true for text in a string field, and for objects and arrays. It is also true for the number and time types
+    that only Avro and Protobuf have.
     """
     if not cell:
         return False

@@ -42,7 +42,9 @@ class _Column(NamedTuple):
     place: int
     name: str
     path: tuple[str, ...]
-    """The path of the field that this column fills. Empty if the cell is the whole key or value."""
+    """The path of the JSON field that this CSV column fills, such as `("address", "city")`. Empty if the cell is the
+    whole key or value.
+    """
     type: FieldType
 
 
@@ -69,7 +71,9 @@ class CsvReader:
         self._nulls = frozenset(options.null or ())
         self._row = Row(0, [])
         self._null_places: set[int] = set()
-        """The positions of the current row's cells that match `--null`. These cells are empty in `_row`."""
+        """The positions of the current row's cells that match `--null`. In `_row`, these cells have been replaced by
+        empty strings.
+        """
         self._may_warn_of_tombstones = KEY in table.names and not options.tombstones
         self._parser = CellParser(
             self._later_cells,

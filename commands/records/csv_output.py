@@ -1,8 +1,9 @@
-"""Prints records as CSV, with a column for each field of their JSON values. `csv_input.py` reads it back.
+"""Prints records as CSV, with a column for each field of their JSON values. `csv_input.py` reads that CSV back.
 
-The header must be printed first, but the columns are known only once all records have been seen. So if the read is
-bounded, the rows are collected in a temporary file until it ends. If the read is unbounded, the first records determine
-the header. A later record that needs another column then causes an error, because its data would be lost.
+The header must be printed first, but the columns are known only once all records have been seen. So if `consume` has a
+limit and reads without a group, the rows are collected in a temporary file until reading ends. Otherwise, the first
+records determine the header. A later record that needs another column then causes an error, because its data would be
+lost.
 """
 
 from __future__ import annotations
@@ -85,12 +86,13 @@ class CsvPrinter:
 
     @property
     def heading(self) -> str | None:
-        """The header, if it is known before the first record."""
+        """The CSV header line, or None if the columns are not known before the first record."""
         return self._line(self._columns).removesuffix("\n") if self._are_chosen else None
 
     def __call__(self, records: Records) -> bytes:
-        """Returns the records as CSV lines, or nothing if rows are deferred. Raises ClientError if one cannot be
-        printed.
+        """Returns the records as CSV lines. Returns empty bytes if the rows are buffered for `finish` instead.
+
+        Raises ClientError if a record cannot be printed.
         """
         has_header = bool(self._columns) and self._deferred is None
         rows = []
@@ -112,7 +114,7 @@ class CsvPrinter:
         return b""
 
     def finish(self, output: BinaryIO) -> None:
-        """Writes the rows that were deferred."""
+        """Writes the CSV rows that were buffered in a temporary file until all columns were known."""
         if self._deferred is None:
             return
         with self._deferred as file:

@@ -146,7 +146,7 @@ class CsvTable:
     def _has_years_as_names(self) -> bool:
         """Whether the numbers in the first row are column names such as 2023, 2024, 2025, rather than data.
 
-        They must be evenly spaced years, and most cells below them must not look like years.
+        The numbers count as names if they are evenly spaced years, and if most cells below them do not look like years.
         """
         places = [place for place, name in enumerate(self.names) if _DATA.fullmatch(name)]
         if len(places) < 2 or not all(_YEAR.fullmatch(self.names[place]) for place in places):
@@ -186,7 +186,8 @@ def _texts(lines: Iterable[bytes]) -> Iterator[str]:
 def _find_delimiter(texts: Iterator[str], line: int) -> str:
     """Detects the delimiter: the candidate that splits the header into several columns.
 
-    If several candidates do, the one that splits the first data row into equally many columns is chosen.
+    If several candidates do, the first data row decides: the delimiter must split that row into as many columns as the
+    header.
     """
     samples = dict(zip(DELIMITERS, tee(islice(texts, LOOK_AHEAD_ROWS), len(DELIMITERS)), strict=True))
     widths = {each: _widths(sample, each) for each, sample in samples.items()}

@@ -37,7 +37,7 @@ class RecordDecoder:
         known.
 
         With `is_copy`, a decoded Protobuf value includes its message name, which `produce` needs to encode it again.
-        With `quotes_text`, a result that is plain text is returned as a quoted JSON string.
+        With `quotes_text`, a decoded result that is plain text is returned as a quoted JSON string.
         """
         self._options = options
         self._uses_schemas = uses_schemas
@@ -120,7 +120,7 @@ class RecordDecoder:
             self._warn(kind, f"The {part} at offset {records.offsets()[at]} of {records.partition} {predicate}")
 
     def _warn(self, kind: str, cause: str) -> None:
-        """Prints one warning for each kind of cause."""
+        """Warns that some records are not decoded, and gives `cause` as the reason. Warns only once for each `kind`."""
         if kind not in self._warned and len(self._warned) <= WARNINGS_MAX:
             self._warned.add(kind)
             text = cause if len(self._warned) <= WARNINGS_MAX else "Further causes are not shown."

@@ -45,11 +45,12 @@ class PartEncoder(NamedTuple):
             raise ClientError(str(error)) from None
 
     def find_changed_branch(self, origin: str) -> tuple[str, str] | None:
-        """Checks whether a value copied from the topic `origin` could be encoded as a different branch of a union.
+        """Checks whether a value copied from the topic `origin` could change its union branch when it is encoded with
+        this schema.
 
         Returns the names of the old and the new branch, or None if this cannot happen. The records may have been
-        written with any schema version. So all versions are checked, in the subject of `origin` and in the target
-        subject.
+        written with any schema version. So all versions of two subjects are checked: the subject of `origin`, and the
+        target subject.
         """
         registry, target = self.serde.registry, self.value_type()
         if not any(find_unions(target)):
@@ -77,8 +78,8 @@ class PartEncoder(NamedTuple):
 
 class RecordEncoder:
     def __init__(self, options: argparse.Namespace) -> None:
-        """Fetches the key and value schemas from the registry. A schema given as a file is registered. Raises
-        ClientError.
+        """Fetches the key and value schemas from the registry. A schema given as a file is registered first. Raises
+        ClientError if any of this fails.
         """
         with open_registry(options) as registry:
             key = (options.key_schema, options.key_subject, options.key_schema_id, options.key_message)

@@ -14,7 +14,8 @@ class ExpiryWarning:
         self._oldest_kept_ms: dict[str, float] = {}
         """The oldest timestamp that each topic retains, by topic name.
 
-        The value 0 turns the warning off for a topic, because it needs none or has already had one.
+        The value 0 turns the warning off for a topic, either because the topic needs no warning or because it has
+        already had one.
         """
 
     def check(self, topic: str, timestamp_ms: int) -> None:

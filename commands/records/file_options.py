@@ -70,7 +70,7 @@ def add_output(parser: argparse.ArgumentParser) -> None:
 
 
 def check_file_options(options: argparse.Namespace) -> None:
-    """Rejects a CSV or JSON option that has no effect with the chosen --format."""
+    """Rejects a command-line option for CSV or JSON files if it has no effect with the chosen --format."""
     for name in _ONLY_FOR_CSV if options.format != CSV else ():
         if getattr(options, name, None) is not None:
             usage_error(options, f"--{name.replace('_', '-')} needs `-f csv`")

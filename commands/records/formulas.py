@@ -1,6 +1,6 @@
 """Handles CSV cells that a spreadsheet would run as formulas.
 
-`consume` and `sql` escape them with `--escape-formulas`, and otherwise print a warning.
+`consume` and `sql` escape such cells if `--escape-formulas` is given, and otherwise print a warning.
 """
 
 from __future__ import annotations

@@ -92,7 +92,7 @@ Each state is named after what the parser expects next.
 
 
 def value_records(lines: Iterable[bytes], key_field: str | None) -> Iterator[ProducerRecord]:
-    """Yields a record for each JSON value. Raises ClientError."""
+    """Yields a record for each JSON value in `lines`. Raises ClientError for malformed input."""
     return (_value_record(number, text, key_field) for number, text in JsonValues(lines))
 
 

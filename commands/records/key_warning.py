@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from client.schemas.serde import Serde
 
 REGISTRY_TIMEOUT_S: Final = 10.0
-"""The timeout of schema registry requests. It allows for a node that has to start its registry first."""
+"""The timeout of schema registry requests. It is long enough for a node to start its registry on the first request."""
 READ_TIMEOUT_S: Final = 3.0
 PARTITIONS_READ: Final = 3
 OFFSETS_READ: Final = 20
@@ -59,8 +59,8 @@ class _KeyForm(NamedTuple):
 
 
 class KeyWarning:
-    """Compares one produced key per topic with the topic's stored keys, and warns of a mismatch. Never stops a
-    write.
+    """Warns if a produced key is serialized differently from the keys already stored in its topic. Checks one key per
+    topic, and never stops a write.
     """
 
     def __init__(self, client: Client, options: argparse.Namespace, partitioner: str) -> None:
@@ -73,7 +73,10 @@ class KeyWarning:
         self._decoder = LenientDecoder(self._open_serde)
         self._checked: set[str] = set()
         self._outage: RegistryUnavailableError | None = None
-        """The error of an unavailable registry. It is remembered, so that the outage delays only the first topic."""
+        """The error from an earlier request that found the schema registry unavailable.
+
+        Later lookups raise it again at once, so that only the first topic's check waits for the timeout.
+        """
 
     def check(self, topic: str, partition_count: int, record: ProducerRecord) -> None:
         self._check_form(topic, record)
@@ -201,7 +204,7 @@ class KeyWarning:
         return [record for _, record in self._sample(topic, place)]
 
     def _sample(self, topic: str, place: int) -> list[tuple[int, Record]]:
-        """Reads a few records that have keys from a few partitions of a topic, and returns (partition, record) pairs.
+        """Reads a small sample of a topic's records, and returns those with a key as (partition, record) pairs.
 
         `place` is EARLIEST or LATEST, to read at the start or the end of the partitions. The list is empty if the user
         may not read the topic.

@@ -27,17 +27,20 @@ from protocol.records.batch import CURRENT_MAGIC
 from protocol.records.fetched import batches_of
 
 FETCHES_MAX: Final = 50
-"""The most fetches, of up to 1 MiB each, that the search makes in one partition."""
+"""The most fetches, of up to 1 MiB each, that the search for the last N records makes in one partition."""
 TIMEOUT_S: Final = 30.0
 GROWTH: Final = 4
 
 
 class BackwardSearch:
-    """Searches one partition backwards for the offset at which its last `wanted` records begin. Pure."""
+    """Searches one partition backwards for the offset at which its last `wanted` records begin. Does no I/O."""
 
     def __init__(self, log: range, wanted: int) -> None:
         self.start = log.stop
-        """The offset of the earliest record that has been counted."""
+        """The offset at which to start reading.
+
+        It moves backwards to the earliest record that the search has counted.
+        """
         self.has_gaps = False
         self._missing = self._step = wanted
         self._parts: list[tuple[Sequence[int], bool]] = [(log, wanted >= len(log))]
@@ -58,10 +61,10 @@ class BackwardSearch:
         return range(unread[0], unread[-1] + 1)
 
     def add(self, read: range, batches: Sequence[Sequence[int]]) -> None:
-        """Updates the search with the result of fetching `next_range`.
+        """Updates the search with the result of a fetch of the offsets in `self.next_range`.
 
-        `read` is the part of `next_range` that the response covered. `batches` lists the record offsets of each batch
-        in the response.
+        `read` is the part of that range that the response covered. `batches` lists the record offsets of each batch in
+        the response.
         """
         unread, _ = self._parts.pop()
         before, after = range(unread[0], read.start), range(read.stop, unread[-1] + 1)
@@ -84,7 +87,7 @@ class BackwardSearch:
 
 
 class LastRecords:
-    """Finds the start offsets of the last `wanted` records of partitions, and warns if a partition yields fewer."""
+    """Finds the offset at which the last `wanted` records of each partition begin. Warns if fewer records arrive."""
 
     def __init__(self, wanted: int, *, reads_committed: bool, is_full_scan: bool) -> None:
         self._wanted = wanted
@@ -129,7 +132,9 @@ class LastRecords:
             self._unconfirmed[records.partition] -= bisect_left(records.offsets(), self._ends[records.partition])
 
     def warn_if_fewer(self) -> None:
-        """Warns about partitions that yielded fewer records than wanted. Call it after all were read to their ends."""
+        """Warns about partitions that yielded fewer records than wanted. Call it after all partitions were read to
+        their ends.
+        """
         self._warn([each for each, missing in self._unconfirmed.items() if missing > 0])
 
     def _search(self, client: Client, searches: dict[TopicPartition, BackwardSearch]) -> None:

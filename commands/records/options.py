@@ -22,7 +22,7 @@ JSON_VALUES: Final = "jsonl"
 
 
 def add_client(parser: argparse.ArgumentParser, kind: str) -> None:
-    """Adds the cluster options and client properties. `kind` is producer or consumer."""
+    """Adds the options that choose the cluster, and -X for client properties. `kind` is `producer` or `consumer`."""
     parser.add_argument(
         "-X",
         dest="client_properties",

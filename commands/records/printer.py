@@ -1,4 +1,6 @@
-"""Formats records for output by a template or as a table. Each template field is formatted for many records at once."""
+"""Formats records for output, with a `--format` template or as a table. Each field of a template is formatted for many
+records at once.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +26,7 @@ Column = Callable[[Records], Iterable[bytes]]
 
 
 def printer(parts: Sequence[Part], *, is_safe: bool = False) -> Print:
-    """Returns a function that prints records.
+    """Returns a function that formats records as bytes, using the parsed `--format` template `parts`.
 
     With `is_safe`, control characters are escaped for a terminal. Otherwise the bytes are unchanged.
     """
@@ -41,7 +43,9 @@ def printer(parts: Sequence[Part], *, is_safe: bool = False) -> Print:
 
 
 def table_printer(*, has_topic: bool, is_raw: bool = False) -> tuple[str, Print]:
-    """Returns the header of a streaming table, and a function that prints records as its rows."""
+    """Returns the header of a table that is printed while records arrive, and a function that formats records as the
+    table's rows.
+    """
     topic = f"{'topic':<16}  " if has_topic else ""
     heading = f"{topic}{'partition':>9}  {'offset':>10}  {'time':<24}  {'key':<12}  value"
 
@@ -65,7 +69,9 @@ def table_printer(*, has_topic: bool, is_raw: bool = False) -> tuple[str, Print]
 
 
 def _column(part: Field | Headers, is_safe: bool) -> Column:
-    """Returns a function that formats one part of the template for all records."""
+    """Returns a function that formats one placeholder of a `--format` template, such as `%k`, for many records at
+    once.
+    """
     match part:
         case Headers(None):
             return lambda records: [_as_list(each, is_safe) for each in records.headers()]
@@ -101,7 +107,7 @@ def _as_records(headers: Sequence[Header]) -> Records:
 
 
 def _size(data: bytes | None) -> int:
-    """Returns the size, with -1 for null."""
+    """Returns the length of `data` in bytes, or -1 for None."""
     return -1 if data is None else len(data)
 
 

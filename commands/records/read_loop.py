@@ -62,7 +62,8 @@ class ReadLoop:
         self._poll: Callable[[float], Records | Any | None]
         """The function that polls the consumer.
 
-        It returns records, or None if there are none, or an error object with the methods of a librdkafka message.
+        It returns the next records, or None if there are none. For an error, it returns an object with the methods of a
+        librdkafka message.
         """
         self._open(settings, client)
 
@@ -77,8 +78,9 @@ class ReadLoop:
             self._poll = GroupPoller(self._consumer).poll
 
     def stop_at(self, *numbers: signal.Signals) -> None:
-        """Makes signals stop the loop gracefully: it writes pending records and leaves the group. A second signal
-        terminates the process."""
+        """Makes the given signals stop the read loop gracefully: the loop writes pending records and leaves the group.
+        A second signal terminates the process.
+        """
 
         def stop(number: int, _: object) -> None:
             self.stopped_by = number
@@ -124,7 +126,7 @@ class ReadLoop:
             self._client.close()
 
     def wanted(self, records: Records) -> Records:
-        """Returns the records that are within the limits."""
+        """Returns the subset of `records` to print. Subclasses override this to apply limits such as end offsets."""
         return records
 
     def text_of(self, records: Records) -> bytes:
@@ -132,7 +134,7 @@ class ReadLoop:
         raise NotImplementedError
 
     def is_over(self) -> bool:
-        """Whether enough has been read."""
+        """Whether the loop should stop reading. Subclasses override this to add their stop conditions."""
         return False
 
     def ends_with(self, message: Any) -> bool:
@@ -150,7 +152,7 @@ class ReadLoop:
 
     def refusal(self, error: Any, topic: str | None = None) -> ReadRefusedError:
         """Converts a librdkafka error into a ReadRefusedError. If a permission is missing, the error's message names
-        it.
+        that permission.
         """
         return ReadRefusedError(error.code(), escape(text_of(error)), "read", topic=topic, group=self._group)
 
@@ -190,7 +192,9 @@ class ReadLoop:
         self._store()
 
     def _store(self) -> None:
-        """Stores the offsets of the records that have been written."""
+        """Stores the offsets of the records that have been written to the output, so that the consumer can commit
+        them.
+        """
         for where, offset in self._seen.items():
             # If the partition has been reassigned, its new owner reads the records again.
             with suppress(self._library.KafkaException):
@@ -210,7 +214,10 @@ def _keep_freed_memory() -> None:
 
 
 def _is_pipe_closed(output: BinaryIO) -> bool:
-    """Whether the output pipe is closed (`| head`). A write would notice only at the next record."""
+    """Whether the reader of the output pipe has closed it, as `| head` does.
+
+    Without this check, the command would notice only when it writes the next record.
+    """
     try:
         looked = select.poll()
         looked.register(output, select.POLLOUT)  # macOS reports only the requested events.

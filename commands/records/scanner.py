@@ -1,8 +1,8 @@
 """Parses an input stream into records, according to a `--format` template. This is the inverse of `printer.py`.
 
 A field normally ends at the next literal text of the template. But if the template has the field's size before the
-field, as in `%V %v`, that many bytes are read. A template with sizes can therefore read back any content that it has
-printed.
+field, as in `%V %v`, that many bytes are read. Records that were printed with such a template can therefore be read
+back, whatever bytes they contain.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ class TruncatedInputError(ClientError):
 
 
 class _PartialRecord:
-    """The fields read so far of a record or a header."""
+    """The fields of a record or header that have been parsed so far."""
 
     def __init__(self) -> None:
         self.texts: dict[Item, bytes | None] = {}
@@ -61,7 +61,7 @@ class _PartialRecord:
 
 
 class _Input:
-    """The input, and whether any of it was consumed since the current record began."""
+    """Wraps the input stream of the record parser, and tracks whether any byte of the current record has been read."""
 
     def __init__(self, source: Source, *, is_begun: bool = False) -> None:
         self._source = source
@@ -111,7 +111,7 @@ class _Input:
 
 
 class MemorySource:
-    """Bytes in memory as a `Source`."""
+    """A `Source` that reads from bytes in memory."""
 
     def __init__(self, text: bytes) -> None:
         self._text = text
@@ -143,7 +143,7 @@ def records(parts: Sequence[Part], source: Source) -> Iterator[ProducerRecord]:
 
 
 def check_scannable(parts: Sequence[Part]) -> None:
-    """Raises TemplateError if `records` cannot parse this format."""
+    """Raises TemplateError if the `--format` template `parts` cannot be used to parse input into records."""
     if all(isinstance(part, Text) for part in parts):
         raise TemplateError("there is no such format: use csv, json, jsonl, or fields as in '%k %v\\n'")
     _steps(parts)
@@ -275,7 +275,9 @@ def _sized_step(item: Item) -> _Step:
 
 
 def _delimited_step(part: Field | Headers, end: bytes | None, *, is_last: bool) -> _Step:
-    """Returns the parser step that reads one field up to the delimiter `end`, or to the end of input for None."""
+    """Returns the parser step that reads one field up to the delimiter `end`. If `end` is None, the step reads to the
+    end of the input.
+    """
 
     def text_of(taken: _Input) -> bytes:
         return taken.everything() if end is None else taken.text(end, is_last=is_last)

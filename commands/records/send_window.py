@@ -1,4 +1,4 @@
-"""Limits the bytes of the records that a producer has queued. Pure.
+"""Limits the bytes of the records that a producer has queued. Does no I/O.
 
 A record's delivery timeout is already running while the record waits in the queue. So the queue may hold only as much
 as the network can send in a few seconds. The limit grows while brokers acknowledge records quickly, and shrinks

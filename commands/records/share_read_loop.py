@@ -1,4 +1,4 @@
-"""Reads records as a member of a share group. A record is acknowledged only once it is written out."""
+"""Reads records as a member of a share group. A record is acknowledged only after it has been written to the output."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ class QueueOptions(NamedTuple):
     """The acknowledgement to send for each record that was written to the output."""
     ends_when_drained: bool = False
     rejects_unprintable: bool = False
-    """Whether an unprintable record is rejected. Otherwise it ends the command."""
+    """Whether an unprintable record is rejected. If False, such a record ends the command."""
 
 
 class ShareReadLoop(ReadLoop):
@@ -58,7 +58,7 @@ class ShareReadLoop(ReadLoop):
         self._print_records = print_records
         self._found: deque[Records] = deque()
         self._due: dict[TopicPartition, dict[int, Acknowledgement]] = {}
-        """The acknowledgements to send after the next write."""
+        """The acknowledgements to send after the next write to the output, by partition and offset."""
         self._empty_since_s: float | None = None
         self._is_known_drained = False
         super().__init__({"group.id": queue.group}, maximum, timeout_s, client)
@@ -72,8 +72,8 @@ class ShareReadLoop(ReadLoop):
     def _next(self, timeout_s: float) -> Records | None:
         """Returns the next records from the share group, or None if there are none.
 
-        With a `timeout_s` of zero, only records that were already fetched are returned. `ReadLoop` flushes its output
-        before it passes a higher timeout, which may acquire new records.
+        With a `timeout_s` of zero, only records that were already fetched are returned. A call with a higher timeout
+        may acquire new records, and `ReadLoop` flushes its output before such a call.
         """
         if not self._found and timeout_s:
             left = RECORDS_MAX if self._maximum is None else self._maximum - self.count

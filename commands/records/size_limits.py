@@ -1,6 +1,7 @@
 """Checks the records of `produce` against the topic's max.message.bytes, instead of librdkafka's own size limit.
 
-That setting limits a whole batch, and librdkafka, unlike Java's producer, never splits a batch that is rejected.
+max.message.bytes limits a whole batch. Java's producer splits a batch that the broker rejects as too large, but
+librdkafka never does.
 """
 
 from __future__ import annotations
@@ -18,8 +19,8 @@ REQUEST_BYTES_MAX: Final = 1_000_000_000
 _JAVA_BATCH_BYTES: Final = 16_384
 _DEFAULT_LIMIT_BYTES: Final = 1_048_588
 _MIN_OVERHEAD_BYTES: Final = 68
-"""The fewest bytes that a batch with one record needs beyond its data: the batch header and the record's other
-fields.
+"""The minimum overhead of a batch with one record, in bytes: the batch header and the record's fields other than its
+data.
 """
 _MAX_OVERHEAD_BYTES: Final = 100
 _MAX_HEADER_OVERHEAD_BYTES: Final = 10
@@ -40,10 +41,10 @@ class SizeLimits:
         return _JAVA_BATCH_BYTES if limit is None else max(limit, 1)
 
     def check(self, topic: str, record: ProducerRecord) -> bool:
-        """Checks a record's size against the topic's max.message.bytes.
+        """Returns whether a record might exceed the topic's max.message.bytes. False means that it certainly fits.
 
-        Returns False if the record fits, and raises ClientError if it is too large. Returns True if only the broker can
-        tell, for example because the record will be compressed.
+        True means that only the broker can tell, for example because the record will be compressed. Raises ClientError
+        if the record is certainly too large.
         """
         size = len(record.value or b"") + len(record.key or b"")
         for name, value in record.headers:

@@ -91,7 +91,10 @@ class StandaloneConsumer:
         """Does nothing, since there is no group."""
 
     def poll(self, timeout_s: float) -> Records | Failure | None:
-        """Returns the next records or the next error, if any come in time. Raises ReadRefusedError."""
+        """Returns the next records or the next error event, or None if nothing arrives in time.
+
+        Raises ReadRefusedError if reading cannot continue.
+        """
         while True:
             for found in self._found:
                 return found

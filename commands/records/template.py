@@ -1,6 +1,6 @@
 """Parses record templates such as `%k %v\\n`, the `--format` syntax that kcat and rpk also use.
 
-`printer.py` prints records by a template, and `scanner.py` parses them from a stream.
+`printer.py` uses a template to print records, and `scanner.py` uses one to parse records from a stream.
 """
 
 from __future__ import annotations
@@ -38,14 +38,14 @@ SIZE_OF: Final = {Item.KEY_SIZE: Item.KEY, Item.VALUE_SIZE: Item.VALUE}
 _ALIASES: Final = {"s": "v", "S": "V", "d": "T"}
 """Alternative field letters from kcat and rpk, each with the letter that it stands for."""
 _KCATS_SIZE: Final = "R"
-"""kcat's letter for the size of the value in four bytes."""
+"""The letter of kcat's template field `%R`, which is the size of the record's value as a four-byte integer."""
 
 TEXT_FORMS: Final = ("hex", "base64", "json")
 _ORDERS: Final[tuple[Literal["big", "little"], ...]] = ("big", "little")
 INTEGER_FORMS: Final = {f"{order}{bits}": (order, bits // 8) for order in _ORDERS for bits in (8, 16, 32, 64)}
-"""The binary number formats, with their byte order and size."""
+"""The binary number formats of a template field, such as `big32`. Each name maps to (byte order, size in bytes)."""
 ISO: Final = "iso"
-"""The human-readable timestamp format."""
+"""The name of the human-readable timestamp format in a template."""
 
 
 class Text(NamedTuple):
@@ -116,7 +116,7 @@ def _parts(text: str) -> Iterator[Part]:
 
 
 def _join_literals(parts: Iterator[Part]) -> Iterator[Part]:
-    """Joins adjacent literals."""
+    """Merges each run of adjacent literal texts in a template into one part."""
     pending = b""
     for part in parts:
         if isinstance(part, Text):

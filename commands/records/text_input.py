@@ -1,4 +1,4 @@
-"""Reads text in the encodings in which editors, Windows and spreadsheets save it, and passes it on in UTF-8."""
+"""Reads text in any encoding that editors, Windows and spreadsheets use, and converts it to UTF-8."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class Stream(Source, Protocol):
     signal: int | None
 
     def skip(self, mark: bytes) -> bool:
-        """Skips `mark` if the input continues with it, and returns whether it did."""
+        """Consumes the bytes `mark` if they come next in the input. Returns whether they were there."""
 
     def peek(self, size: int, /) -> bytes:
         """Returns up to `size` bytes without consuming them. Blocks only until one byte is available."""
@@ -38,7 +38,8 @@ class Stream(Source, Protocol):
 def as_utf8(stream: Stream, charset: str | None, *, is_text: bool) -> Source:
     """Returns a source that yields the stream's content in UTF-8. A byte order mark overrides `charset`.
 
-    With `is_text`, UTF-16 is detected without a mark, and a known binary file format raises ClientError.
+    With `is_text`, UTF-16 is detected even without a byte order mark, and a known binary file format raises
+    ClientError.
     """
     # A plain line may be binary, and begin with the zero bytes of a UTF-32 mark.
     marks = (each for each in _MARKS if is_text or each[0][0])

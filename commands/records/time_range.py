@@ -1,4 +1,4 @@
-"""Selects the records of a range of times. Pure.
+"""Selects the records whose timestamps are in a time range. Does no I/O.
 
 Producers choose timestamps, so a record within the range can come after any number of records with later timestamps.
 Kafka has no request that finds such a record. Reading therefore continues for a while after the first record past the
@@ -14,7 +14,9 @@ from admin.records import LOG_APPEND_TIME
 from protocol.ids import TopicPartition
 
 LOOKAHEAD_BYTES: Final = 32 << 20
-"""How much data to read past the end of a time range in search of out-of-order records, shared among all partitions."""
+"""How much data to read past the end of a time range in search of out-of-order records. All partitions share this
+amount.
+"""
 PARTITION_BYTES_MIN: Final = 1 << 20
 RECORD_OVERHEAD_BYTES: Final = 100
 
@@ -48,9 +50,9 @@ class TimeRange:
     def __init__(self, since_ms: int | None, until_ms: int, lookahead_bytes: float) -> None:
         """Selects the records with `since_ms` <= timestamp < `until_ms`.
 
-        Timestamps can be out of order, so reading continues after a partition's first record that is too late. It stops
-        once `lookahead_bytes` have been read without finding a record in the range. If `lookahead_bytes` is 0, it stops
-        at once.
+        Timestamps can be out of order, so reading continues after a partition's first record at or past `until_ms`.
+        Reading stops once `lookahead_bytes` have been read without finding a record in the range. If `lookahead_bytes`
+        is 0, reading stops at that first record.
         """
         self.until_ms = until_ms
         self._since_ms = -(1 << 63) if since_ms is None else since_ms

@@ -1,4 +1,6 @@
-"""Reads the settings of the topics that `produce` writes to. A producer need not be allowed to see them."""
+"""Reads the settings of the topics that `produce` writes to. The user may lack the permission to read these settings,
+which is not an error.
+"""
 
 from __future__ import annotations
 

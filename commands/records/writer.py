@@ -19,7 +19,9 @@ from protocol.errors import ErrorCode
 SLICE_S: Final = 0.2
 """The longest time that one wait for deliveries may block inside librdkafka. Ctrl-C is not noticed during that time."""
 EXPLAIN_AFTER_WAITS: Final = 5
-"""The number of waits of `SLICE_S` after which an interrupted command prints why it is still running."""
+"""How many times an interrupted command waits `SLICE_S` for pending records before it prints why it is still
+running.
+"""
 ROOM_POLL_S: Final = 0.01
 RECORD_OVERHEAD_BYTES: Final = 10
 METADATA_TIMEOUT_S: Final = 5
@@ -30,20 +32,24 @@ _DEFAULT_BATCH_BYTES: Final = 1_000_000
 
 
 class RecordRejectedError(ClientError):
-    """librdkafka did not queue a record, so it gets no delivery callback. The writer remains usable."""
+    """Raised when librdkafka refuses to queue a record. The record gets no delivery callback. The writer remains
+    usable.
+    """
 
 
 class Writer:
     def __init__(self, settings: Mapping[str, Any], on_delivery: Callable[[Any, Any], None]) -> None:
-        """Creates the producer. `on_delivery` is called for each record with its error or None, and its message."""
+        """Creates the producer. When a record is written or has failed, `on_delivery` is called with two arguments: the
+        error or None, and librdkafka's message object.
+        """
         self._on_delivery = on_delivery
         self._refusal = ""
         """The last authentication or authorization failure."""
         self._is_refused = False
         self._has_written = False
         self._pending = 0
-        """The number of records without a delivery result. librdkafka's own count includes events such as connection
-        errors.
+        """The number of records without a delivery result. librdkafka's own count is not used, because it includes
+        events such as connection errors.
         """
         self.window = SendWindow()
         self._topic = ""
@@ -60,8 +66,8 @@ class Writer:
     def limit_batches(self, size_bytes: int) -> None:
         """Lowers the producer's batch.size to at most `size_bytes`.
 
-        librdkafka's settings are fixed, so this creates a new producer. The old one finishes first, to keep records in
-        order.
+        The settings of a librdkafka producer cannot be changed, so this creates a new producer. The old producer first
+        delivers its queued records, to keep records in order.
         """
         if size_bytes < self._settings[_BATCH_BYTES]:
             self.wait_for_outcomes()
@@ -77,9 +83,9 @@ class Writer:
                 self._drop_refused()
 
     def wait_for_room(self, is_stopping: Callable[[], object]) -> None:
-        """Waits until the send window has room, or `is_stopping` returns true.
+        """Waits until the queued records are below their byte limit (`window`), or `is_stopping` returns true.
 
-        Call it whenever `window.is_full`, or later records would time out in the queue on a slow link.
+        Call it whenever `window.is_full`. Otherwise, later records would time out in the queue on a slow link.
         """
         with self._translate_errors():
             while self.window.is_full and not is_stopping():
@@ -176,7 +182,7 @@ class Writer:
         self._on_delivery(error, message)
 
     def _refresh_metadata(self, topic: str) -> Any:
-        """Returns the topic's current error, or None."""
+        """Fetches a topic's metadata, and returns the error that librdkafka reports for the topic, or None."""
         try:
             return self._producer.list_topics(topic, METADATA_TIMEOUT_S).topics[topic].error
         except library().KafkaException as error:

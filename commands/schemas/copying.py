@@ -1,7 +1,8 @@
 """Copies the schemas of one registry into another, with their ids and versions.
 
-Records name their schema by id, so an id must mean the same in both registries. `SchemaCopy` reads both completely and
-finds all conflicts before it writes. It plans only the differences, so an interrupted copy can be run again.
+Records name their schema by id, so an id must mean the same in both registries. `SchemaCopy` reads both registries
+completely and finds all conflicts before it writes. It plans only the differences, so an interrupted copy can be run
+again.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from client.schemas.registry import AnnotatedVersion, Registry, context_prefix
 
 IMPORT: Final = "IMPORT"
 SUBJECTS_AT_ONCE: Final = 16
-"""The most subjects that are in IMPORT mode at the same time."""
+"""The most subjects that a schema copy puts into IMPORT mode at the same time."""
 
 
 class VersionKey(NamedTuple):
@@ -33,7 +34,7 @@ class VersionKey(NamedTuple):
 
 
 class RegistrySnapshot:
-    """All versions of a registry, including the soft-deleted ones."""
+    """All schema versions in a registry, including the soft-deleted ones."""
 
     def __init__(self, registry: Registry) -> None:
         self.registry = registry
@@ -83,8 +84,8 @@ class SchemaCopy:
         self.conflicts = [*self._version_conflicts(), *self._unusable_schemas(), *self._read_only_subjects()]
 
     def apply(self) -> None:
-        """Imports the planned versions, then applies the soft deletions and settings. Raises ClientError if a request
-        fails.
+        """Imports the planned schema versions into the destination registry, then applies the soft deletions and
+        settings. Raises ClientError if a request fails.
         """
         assert not self.conflicts
         registry = self._destination.registry
@@ -97,7 +98,10 @@ class SchemaCopy:
         registry.map_by_key(lambda scope: registry.set_settings(scope, self.settings[scope]), self.settings)
 
     def _batches(self) -> Iterator[dict[str, list[VersionKey]]]:
-        """Splits the imports into batches of subjects that do not refer to each other."""
+        """Splits the schema versions to import into batches, each grouped by subject.
+
+        No subject refers to another subject in the same batch.
+        """
         batch: dict[str, list[VersionKey]] = {}
         for subject, of_subject in groupby(self.imports, lambda key: key.subject):
             keys = list(of_subject)
@@ -118,7 +122,10 @@ class SchemaCopy:
                     raise ClientError(f"{registry.url} gave {key} the id {given} instead of {version.id}")
 
     def _in_dependency_order(self) -> list[VersionKey]:
-        """Returns the source's versions, each after its references and after the earlier versions of its subject."""
+        """Returns the source registry's schema versions in an order in which they can be imported.
+
+        Each version comes after the versions that it refers to, and after the earlier versions of its subject.
+        """
         versions = self.source.versions
         graph = TopologicalSorter({key: self.source.references(key) for key in versions})
         for earlier, later in pairwise(versions):
@@ -173,8 +180,8 @@ class SchemaCopy:
         default context.
 
         A context's default settings are normally set on the context. But the destination may have subjects in that
-        context that the source lacks, and these must not be affected. In that case, the defaults are set on each copied
-        subject instead.
+        context that the source lacks, and those subjects must not be affected. In that case, the defaults are set on
+        each copied subject instead.
         """
         source = self.source.registry
         destination = self._destination.registry

@@ -64,7 +64,7 @@ def _text_of(file: str) -> str:
 def _unwrap_schema(text: str) -> Definition | None:
     """Returns the schema inside a registry response of the form `{"schema": "..."}`, or None for any other text.
 
-    A real schema cannot be mistaken for such a response, because it also has `type` or another schema keyword.
+    A real schema cannot be mistaken for such a response, because a schema also has `type` or another schema keyword.
     """
     try:
         return None if language_of(text) else msgspec.json.decode(text, type=Definition)

@@ -62,9 +62,10 @@ class ImportRegistrar:
         """The file name, definition and parsed schema of each imported file, by import path, dependencies first."""
 
     def register_imports(self, file: str, definition: Definition, *, normalize: bool) -> Definition:
-        """Registers the files that a .proto file imports, and returns its definition with references to them.
+        """Registers the files that a .proto file imports, and returns the .proto file's definition with references to
+        them.
 
-        A missing or invalid file fails before any is registered.
+        If an imported file is missing or invalid, the error is raised before any file is registered.
         """
         schema = self._parse(file, definition, ())
         for path, (name, imported, parsed) in self._files.items():

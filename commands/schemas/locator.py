@@ -42,7 +42,8 @@ def add_registry(parser: argparse._ActionsContainer, *, is_again: bool = False) 
 def usual_url(bootstrap: str) -> str | None:
     """Returns the default registry URL if `bootstrap` is a local node on the default Kafka port, and otherwise None.
 
-    A node on another port is a different cluster. The default registry would decode its records with the wrong schemas.
+    A node on another port belongs to a different cluster. The default registry would decode that cluster's records with
+    the wrong schemas.
     """
     for host, port in parse_addresses(bootstrap):
         if host.lower() in LOCAL_HOSTS and port == DEFAULT_PORT:

@@ -1,4 +1,6 @@
-"""`barnabas init --adopt`: takes over the data of a single node, such as that of `barnabas serve`."""
+"""`barnabas init --adopt`: takes over the data of an existing single-node cluster, such as one that `barnabas serve`
+created.
+"""
 
 from __future__ import annotations
 
@@ -47,7 +49,7 @@ def plan_adoption(setup: NodeSetup, source: Path) -> None:
 
 
 def _copy(source: Path, data: Path) -> None:
-    """Copies a node's data folder to `data`, under a temporary name until the copy is complete and synced."""
+    """Copies a node's data folder to `data`. The copy has a temporary name until it is complete and synced."""
     files = DiskFiles()
     partial = data.with_name(f".{data.name}.copying")
     if partial.exists():

@@ -209,7 +209,7 @@ def _add_yes(parser: argparse.ArgumentParser) -> None:
 
 
 def _parse_text(text: str) -> str:
-    """Rejects an empty option value, so that an unset shell variable does not count as an omitted option."""
+    """Rejects an empty option value. Otherwise `--option "$UNSET"` in a script would count as omitting the option."""
     if not text.strip():
         raise argparse.ArgumentTypeError("it is empty")
     return text

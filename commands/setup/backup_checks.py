@@ -29,8 +29,8 @@ FIRST_POINT_S: Final = 60.0
 def check_same_history(setup: NodeSetup, latest: PointHeader) -> None:
     """Checks that this cluster may write to an existing backup, whose newest backup point is `latest`.
 
-    Each restore gives the cluster a new generation id. A backup written by another generation would fence this cluster,
-    so SetupError is raised for it.
+    Each restore gives the cluster a new generation id. If another generation has written the backup, this cluster would
+    be fenced from writing to it, so SetupError is raised.
     """
     settings = read_stored_settings(setup.node) or {}
     if latest.generation not in (settings.get(GENERATION) or setup.key.cluster_id, settings.get(TAKE_OVER)):
@@ -44,8 +44,8 @@ def check_same_history(setup: NodeSetup, latest: PointHeader) -> None:
 def check_agreement(setup: NodeSetup, cluster: Membership, known: Sequence[ClusterKey]) -> bool:
     """Returns whether all other nodes are running, and use the same backup URL and secret as this host.
 
-    If they do, this URL is the cluster's current backup. Any "backup has moved" marker at the URL is therefore
-    outdated, and this function removes it.
+    If so, that URL is the cluster's current backup. Any "backup has moved" marker at the URL is therefore outdated, and
+    this function removes it.
     """
     installation, key = setup.installation, setup.key
     others = [each for each in cluster.members.values() if each.id % NODE_IDS_APART != setup.node.id]

@@ -1,7 +1,7 @@
-"""`init --encrypt-backup`: adds a backup secret to the cluster key, and tells the owner what is encrypted.
+"""`init --encrypt-backup`: adds a backup secret to the cluster key, and tells the user what is encrypted.
 
-The secret of a backup URL never changes. A cluster key loses its secret only if the cluster goes back to an earlier,
-unencrypted backup.
+The backup at a given URL always keeps the same secret. A cluster key loses its secret only if the cluster goes back to
+an earlier, unencrypted backup.
 """
 
 from __future__ import annotations
@@ -32,7 +32,8 @@ def apply_option(
     options: argparse.Namespace,
     given: GivenSecret | None = None,
 ) -> ClusterKey:
-    """Returns the cluster key with a secret for encrypting its backup, if --encrypt-backup was given.
+    """Applies --encrypt-backup: returns a copy of the cluster key that has a secret for encrypting the backup. Without
+    that option, returns `key` unchanged.
 
     If the backup is already encrypted, the key keeps its secret. Otherwise the key gets the secret that the user
     supplied (`given`), or a new random one.

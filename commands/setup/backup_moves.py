@@ -1,13 +1,14 @@
 """Writes and reads the marker that says a backup has moved to another URL.
 
-Without the marker in the old store, an older copy of the cluster key would restore outdated records.
+The marker is a file in the old object store. Without it, a restore with an older copy of the cluster key would use the
+old URL, and restore outdated records.
 
 The current store has no marker. Only the setup commands change markers, so a fork or a read-only restore leaves the
 backup that it reads unmarked.
 
-A marker holds the new URL, and is encrypted like its store. If that store's secret is not available, as after restoring
-an earlier backup, the marker is written unencrypted. It then has the cluster id on a second line, because another
-cluster may be using the store by now.
+A marker holds the new URL, and is encrypted with the backup secret of the store that it is in. If that store's secret
+is not available, as after restoring an earlier backup, the marker is written unencrypted. An unencrypted marker has the
+cluster id on a second line, because another cluster may be using the store by now.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ from storage.backup.envelope import read_secret_id
 from storage.remote.errors import ObjectNotFoundError
 
 MOVES_MAX: Final = 16
-"""The longest chain of moved-backup markers that is followed."""
+"""The most "backup has moved" markers to follow in a row, when each one leads to a store with another marker."""
 
 
 def read_marker(installation: Installation, key: ClusterKey) -> str | None:
@@ -62,8 +63,8 @@ def read_store_state(installation: Installation, key: ClusterKey, known: Sequenc
 def follow_markers(installation: Installation, key: ClusterKey, known: Sequence[ClusterKey]) -> Iterator[ClusterKey]:
     """Yields a cluster key for each URL that the backup has moved to, in order, starting from the backup of `key`.
 
-    Each former backup has a marker that names the next URL. The iteration ends at a missing or unreadable marker. The
-    secret and credentials for a URL come from the `known` key with that URL, if there is one.
+    Each former backup has a marker that names the next URL. The iteration ends at a missing or unreadable marker. If a
+    cluster key in `known` has one of these URLs, that key supplies the secret and credentials for that URL.
     """
     seen = {key.backup_url}
     with suppress(SetupError):
@@ -83,9 +84,11 @@ def check_not_moved(installation: Installation, key: ClusterKey, known: Sequence
 
 
 def list_left_backups(installation: Installation, key: ClusterKey, known: Sequence[ClusterKey]) -> list[ClusterKey]:
-    """Returns a cluster key for each backup URL that the cluster has used, except the current URL in `key`.
+    """Returns a cluster key for each backup URL that the cluster used in the past. The current URL, which is in `key`,
+    is left out.
 
-    The URLs come from the `known` keys, and from following the "backup has moved" markers in their stores.
+    The URLs come from the `known` keys, and from following the "backup has moved" markers in the object stores at those
+    URLs.
     """
     named = {each.backup_url: each for each in (*known, key) if each.backup_url}
     later = {each.backup_url: each for start in named.values() for each in follow_markers(installation, start, known)}

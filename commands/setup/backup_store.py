@@ -59,7 +59,7 @@ def apply_backup_options(key: ClusterKey, options: argparse.Namespace) -> Cluste
 
 
 def _check_names(file: Path, variables: dict[str, str], prefix: str | None) -> None:
-    """Checks the variable names in a credentials file.
+    """Checks the variable names in a file with object store credentials.
 
     The object store's client would ignore a misspelt name, and silently fall back to the machine's cloud role.
     """
@@ -78,7 +78,7 @@ def _parse(url: str) -> StoreLocation:
 
 
 def find_folder(key: ClusterKey) -> Path | None:
-    """Returns the folder of a `file://` backup, or None if the key has no backup or it is in a bucket."""
+    """Returns the folder of a `file://` backup, or None if the key has no backup or the backup is in a cloud bucket."""
     location = _parse(key.backup_url) if key.backup_url else None
     return Path(location.bucket) if location is not None and location.scheme == "file" else None
 
@@ -136,7 +136,7 @@ def find_secret_problem(installation: Installation, key: ClusterKey) -> str | No
 
 
 def is_empty(installation: Installation, key: ClusterKey) -> bool:
-    """Whether the store at the key's backup URL is free of backup data, from this or any other cluster."""
+    """Whether the object store at the cluster key's backup URL has no backup data at all, from any cluster."""
     with open_backup(installation, key) as store:
         if any(next(store.list(prefix), None) for prefix in (POINTS, METADATA, DATA)):
             return False
@@ -163,7 +163,7 @@ def _set_environment(variables: dict[str, str]) -> None:
 
 
 def read_latest_point(installation: Installation, key: ClusterKey) -> PointHeader | None:
-    """Returns the header of the backup's newest point, or None if it has none.
+    """Returns the header of the newest backup point, or None if the backup has no points yet.
 
     Raises SetupError if the store cannot be read, or has the backup of another cluster.
     """
@@ -202,7 +202,9 @@ def plan_folder_access(plan: Plan, installation: Installation, key: ClusterKey) 
 
 
 def describe_folder_risk(installation: Installation, key: ClusterKey) -> list[str]:
-    """Returns warning lines if a `file://` backup is on the same disk as the data, or its own disk is not mounted."""
+    """Returns warning lines if a `file://` backup is on the same disk as the data, or if the backup's disk is not
+    mounted.
+    """
     folder = find_folder(key)
     if folder is None:
         return []

@@ -61,7 +61,7 @@ def ask_for_settings(client: Client, broker: int) -> ClusterSettings:
 class SettingsPlanner:
     """Decides which cluster settings and `--settings` values go into a node's server.properties.
 
-    The `plan_` methods return the keys to set in that file, for `WantedFiles.settings`. None removes a key.
+    The `plan_` methods return the keys to set in that file, for `WantedFiles.settings`. A value of None removes a key.
     """
 
     def __init__(self, setup: NodeSetup, given: GivenSettings | None) -> None:

@@ -1,7 +1,8 @@
 """The cluster's certificate authority (CA), and the certificates that it issues.
 
-They are valid for a hundred years. Every node has the CA's private key, so anyone who steals a node's files can issue
-new certificates. A shorter validity would therefore add no security, and would make an unattended cluster fail.
+All these certificates are valid for a hundred years. Every node has the CA's private key, so anyone who steals a node's
+files can issue new certificates. A shorter validity would therefore add no security, and would make an unattended
+cluster fail.
 """
 
 from __future__ import annotations
@@ -21,7 +22,9 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 VALID_FROM: Final = datetime(2000, 1, 1, tzinfo=UTC)
-"""The start of each certificate's validity. It is long ago, so that a machine whose clock is behind accepts it."""
+"""The start of each certificate's validity. It is long ago, so that a machine whose clock is behind still accepts the
+certificate.
+"""
 LIFETIME: Final = timedelta(days=36525)
 
 
@@ -57,7 +60,9 @@ class Authority(NamedTuple):
         return encode_key(key) + certificate.decode()
 
     def has_issued(self, store: bytes, host: str | None = None) -> bool:
-        """Whether this CA issued the certificate in the PEM key store, and for `host` if one is given."""
+        """Whether this CA issued the certificate in the PEM key store. If `host` is given, the certificate must also
+        name it.
+        """
         with suppress(ValueError, TypeError, InvalidSignature, x509.ExtensionNotFound):
             certificate = x509.load_pem_x509_certificates(store)[0]
             certificate.verify_directly_issued_by(self.certificate)

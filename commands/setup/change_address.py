@@ -1,8 +1,8 @@
 """`barnabas change-address`: changes the local node's host name or IP address, and the addresses at which it looks for
 the other nodes.
 
-It needs no running cluster, since all addresses may have changed at once. The controllers find each other through their
-files, and then update the addresses that the quorum has stored.
+The command needs no running cluster, since all addresses may have changed at once. The controllers find each other
+through the addresses in their configuration files, and then update the addresses that the quorum has stored.
 """
 
 from __future__ import annotations

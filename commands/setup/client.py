@@ -1,4 +1,6 @@
-"""`barnabas client`: creates an application's user and ACLs, and writes its settings."""
+"""`barnabas client`: creates an application's user and ACLs, and writes the settings files with which the application
+connects.
+"""
 
 from __future__ import annotations
 
@@ -80,7 +82,9 @@ def _set_up_client(installation: Installation, client: Client, options: argparse
 def _plan_acls(
     plan: Plan, client: Client, options: argparse.Namespace, *, is_new: bool, updates_folder: bool
 ) -> set[Rule]:
-    """Plans the changes to a client's ACLs, and returns the rules that the client will have afterwards."""
+    """Plans the changes to the ACLs of an application's user, and returns the ACLs that the user will have
+    afterwards.
+    """
     name: str = options.name
     acls = describe_acls(client, EVERYTHING)
     present = client_acls.find_rules(acls, name)

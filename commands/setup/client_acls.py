@@ -14,7 +14,7 @@ from protocol.internal_topics import INTERNAL_TOPICS, SCHEMAS_TOPIC
 
 
 class Rule(NamedTuple):
-    """An ACL without its user."""
+    """An ACL without its principal: the resource pattern, the operation, the permission and the host."""
 
     pattern: Pattern
     operation: Operation
@@ -43,7 +43,7 @@ MONITORING: Final = frozenset(
 
 class RequestedAccess(NamedTuple):
     copied: Set[Rule] = frozenset()
-    """The rules to copy from the user named by `--like`."""
+    """The ACLs to copy from the user named by `--like`."""
     all_topics: bool = False
     monitors: bool = False
     registers_schemas: bool = False
@@ -89,9 +89,9 @@ def choose_rules(name: str, present: Set[Rule], requested: RequestedAccess, *, i
 
 
 def find_schema_denials(acls: Mapping[Pattern, Iterable[Entry]], name: str, rules: Set[Rule]) -> dict[str, set[Rule]]:
-    """Returns the deny ACLs that keep the user `name` from registering schemas, grouped by the user that they name.
+    """Returns the deny ACLs that keep the user `name` from registering schemas, grouped by principal.
 
-    The possible keys are `name` and the wildcard `*`. `rules` are the ACLs of `name`.
+    The possible keys are `name` and the wildcard `*`. `rules` are the ACLs of the user `name`.
     """
     by_user = {name: rules, WILDCARD: find_rules(acls, WILDCARD)}
     return {user: found for user, own in by_user.items() if (found := set(filter(_denies_registering, own)))}
@@ -110,7 +110,8 @@ def _allow_prefix(prefix: str) -> set[Rule]:
 
 
 def _deny_internal_names() -> set[Rule]:
-    """Returns the deny ACLs that keep a client with wildcard access away from internal topics and the registry's group.
+    """Returns the deny ACLs that keep a client with wildcard access away from internal topics and the schema registry's
+    group.
 
     The topics are listed by name. Denying the prefix `__` would also block framework topics such as
     `__debezium-heartbeat`.

@@ -1,4 +1,4 @@
-"""Reads and writes the folder with an application's settings."""
+"""Reads and writes the folder with an application's Kafka client settings, which `barnabas client` creates."""
 
 from __future__ import annotations
 
@@ -23,14 +23,15 @@ from credentials.stores import trusted_certificates
 LOGIN_FILE: Final = "login.properties"
 """The file that records which cluster and user a client's settings folder belongs to.
 
-It is written first, so that even an incomplete folder shows its owner.
+This file is written first, so that even an incomplete folder shows whom it belongs to.
 """
 CA_FILE: Final = "ca.pem"
 _VERSION_KEY: Final = "settings.version"
 VERSION: Final = 2
 """The current version of the settings in a client's folder.
 
-An older folder is updated only on request, because new keys could break the application that loads it.
+A folder with an older version is updated only on request, because new keys could break the application that loads the
+settings.
 """
 
 

@@ -1,8 +1,9 @@
 """Builds an application's settings in the format of each client library. The functions do no I/O.
 
-With their defaults, libraries look for a new leader only after a request to a silent node has timed out, which takes up
-to a minute. So the settings refresh the metadata often, and shorten the timeouts. Only idempotent producers get a short
-request timeout, because retrying a timed-out write could otherwise duplicate records.
+With their defaults, libraries look for a new leader only after a request to an unresponsive node has timed out, which
+takes up to a minute. So the generated settings make clients refresh their metadata often, and use shorter timeouts.
+Only idempotent producers get a short request timeout, because retrying a timed-out write could otherwise duplicate
+records.
 """
 
 from __future__ import annotations
@@ -41,7 +42,7 @@ _JAVA: Final = {
 _FETCH_LIMIT: Final = {"fetch.max.bytes": str(3 << 20)}
 """The fetch.max.bytes for consumers.
 
-Responses from three brokers then fit through 10 Mbit/s within the request timeout.
+With this limit, responses from three brokers can cross a 10 Mbit/s link within the request timeout.
 
 The client has to set this limit, because brokers cannot detect a slow link behind a proxy.
 """
@@ -88,8 +89,8 @@ class ClientFile(NamedTuple):
 def build_client_files(
     access: ClusterAccess, user: str, password: str, ca_file: Path, version: int
 ) -> dict[str, ClientFile]:
-    """Returns an application's settings files, by name. The CA is embedded where possible, so that a file can be
-    moved.
+    """Returns an application's settings files, by name. Where possible, a file contains the CA certificate itself
+    rather than its path, so that the file can be moved.
     """
     return {
         **_build_java_files(access, user, password),
@@ -162,7 +163,10 @@ def _build_librdkafka_files(
 
 
 def _select_for_kcat(settings: Mapping[str, str]) -> dict[str, str]:
-    """Returns the settings without the connection setup timeout, which the librdkafka 1.8.2 in kcat's image rejects."""
+    """Returns the librdkafka settings for kcat: `settings` without socket.connection.setup.timeout.ms.
+
+    kcat's image has librdkafka 1.8.2, which rejects that setting.
+    """
     return {key: value for key, value in settings.items() if key != "socket.connection.setup.timeout.ms"}
 
 

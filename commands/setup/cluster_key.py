@@ -48,7 +48,7 @@ class _Format(msgspec.Struct):
 class ClusterKey(msgspec.Struct, frozen=True, kw_only=True):
     cluster_id: str
     serial: int = 1
-    """The number of the key's CA, starting at 1.
+    """The serial number of the cluster key's certificate authority (CA), starting at 1.
 
     `replace-key` increments it, so that hosts can reject a leaked older key.
     """
@@ -61,13 +61,17 @@ class ClusterKey(msgspec.Struct, frozen=True, kw_only=True):
     backup_variables: dict[str, str] = {}
     """The environment variables with the credentials for the backup's object store."""
     backup_secret: str | None = None
-    """The secret that encrypts the backup, in hex. It is not derived from the CA, so that it outlasts `replace-key`."""
+    """The secret that encrypts the backup, in hex. It is not derived from the CA, so that it stays valid when
+    `replace-key` replaces the CA.
+    """
     watch_variables: dict[str, str] = {}
-    """The environment variables with the alert receivers that the watchers of all hosts share."""
+    """The environment variables that configure the alert receivers, such as a webhook, for `doctor --watch` on all
+    hosts.
+    """
     settings_revision: int = 0
     """The highest value in `revisions`. Releases up to 0.6.0 know only this field, and increment it for each change."""
     revisions: dict[str, int] = {}
-    """For each part of the key, such as the CA or the backup, a number that grows whenever that part changes.
+    """For each part of the cluster key, such as the CA or the backup, a number that grows whenever that part changes.
 
     When copies of the key are merged, these numbers keep an older copy from undoing a change.
     """
@@ -140,7 +144,9 @@ class ClusterKey(msgspec.Struct, frozen=True, kw_only=True):
         return decode_authority(self.ca_certificate, self.ca_private_key)
 
     def derive_password(self, user: str) -> str:
-        """Returns the password of a built-in user. Every host derives the same one, and a new CA changes it."""
+        """Returns the password of a built-in user. The password is derived from the CA, so it is the same on every
+        host, and changes when the CA is replaced.
+        """
         return hmac.digest(self.ca_private_key, f"password of {user}".encode(), "sha256")[:PASSWORD_BYTES].hex()
 
     def encode(self) -> bytes:
@@ -163,10 +169,11 @@ def create_next_key(old: ClusterKey) -> ClusterKey:
 
 
 def renew_revisions(key: ClusterKey, *parts: str) -> ClusterKey:
-    """Returns the key with a new revision for each of `parts`.
+    """Returns a copy of the cluster key with a new revision number for each of the named `parts`, such as the CA or the
+    backup.
 
     A revision is the current time in milliseconds, so changes made independently on different hosts can be ordered. If
-    the clock is behind, the key's highest revision plus one is used instead.
+    the clock is behind the key's highest revision, that revision plus one is used instead.
     """
     return key.with_revisions(dict.fromkeys(parts, max(key.settings_revision + 1, time.time_ns() // 1_000_000)))
 
@@ -214,5 +221,5 @@ def _decode_key(text: str, stated_format: int) -> ClusterKey:
 
 
 def describe_changes(old: ClusterKey, new: ClusterKey) -> list[str]:
-    """Returns the names of the fields that differ."""
+    """Returns the names of the fields that differ between two cluster keys."""
     return [name for name in ClusterKey.__struct_fields__ if getattr(old, name) != getattr(new, name)]

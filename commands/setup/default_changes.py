@@ -1,10 +1,10 @@
 """Lists the defaults of generated files that have changed since 0.4.0, and decides which of the changes an existing
 file gets. The functions do no I/O.
 
-The builders (`node_settings.py`, `units.py`) give today's defaults. A row of `DEFAULT_CHANGES` says what earlier
-releases wrote instead, so a key that has any other value is the user's edit. A file's header records its revision,
-which is the number of rows already processed for that file. So each row is applied only once, and a user can revert its
-change permanently.
+The builders (`node_settings.py`, `units.py`) give today's defaults. Each row of `DEFAULT_CHANGES` has the default that
+earlier releases wrote for one key. If a file has neither that old default nor today's, the user has edited the key. A
+file's header records its revision, which is the number of rows already processed for that file. So each row is applied
+only once, and a user can revert its change permanently.
 """
 
 from __future__ import annotations
@@ -24,9 +24,11 @@ class DefaultChange(NamedTuple):
     key: str
     """The name of the setting. In a systemd unit, it has the form `Section.Name`."""
     reason: str
-    """The reason for the new default, which the command's plan shows."""
+    """The reason for the new default. The user sees it in the list of planned changes."""
     old: str | re.Pattern[str] | None = None
-    """The former default value. A pattern if it differed between hosts, and None if the key was not written."""
+    """The former default value. It is a regular expression if the default differed between hosts, and None if earlier
+    releases did not write the key.
+    """
     is_for_new_files_only: bool = False
     """Whether existing files keep the old default, because the change could break an installation that works."""
 
@@ -49,7 +51,9 @@ DEFAULT_CHANGES: Final[list[DefaultChange]] = [
     DefaultChange("barnabas.service", "Service.CapabilityBoundingSet", "hardening", is_for_new_files_only=True),
     DefaultChange("server.properties", "barnabas.topic.min.replicas", "applications get three replicas"),
 ]
-"""All changes to generated defaults, oldest first. Only append to this list, because files store a position in it."""
+"""All changes to generated defaults, oldest first. Only append to this list, because each generated file's header
+records how many of these changes were already processed for that file.
+"""
 
 
 class Upgrade(NamedTuple):
@@ -58,9 +62,12 @@ class Upgrade(NamedTuple):
     due: dict[str, DefaultChange]
     """The keys that still have a former default value. The upgrade sets them to the current default."""
     edited: dict[str, DefaultChange]
-    """The keys that have a new default, but keep the value that the user has set."""
+    """The keys that have a new default, but that the user has edited. The upgrade keeps the user's values."""
     excluded: set[str]
-    """The keys whose new default applies only to new files. If this file lacks such a key, no command adds it."""
+    """The keys whose new default applies only to new files.
+
+    If the existing file lacks such a key, no command adds it.
+    """
 
 
 def plan_upgrade(file: str, revision: int, present: Mapping[str, str]) -> Upgrade:
@@ -87,7 +94,11 @@ def has_header(text: str) -> bool:
 
 
 def read_revision(text: str) -> int:
-    """Returns the revision in a generated file's header, or 0 if it has none, as in the files of 0.4.0."""
+    """Returns the revision in a generated file's header: the number of `DEFAULT_CHANGES` rows already processed for the
+    file.
+
+    Returns 0 if the header has no revision, as in the files of release 0.4.0.
+    """
     found = _HEADER.search(text)
     return int(found[1] or 0) if found else 0
 
@@ -102,7 +113,7 @@ def update_header(text: str) -> str:
     """Returns a generated file's text with its header comment replaced by this release's header.
 
     The header records which changes of default values the file has already had. A header from a newer release is
-    therefore kept, or that release would apply its changes a second time.
+    therefore kept. Otherwise that release would apply its changes a second time.
     """
     return text if read_revision(text) > len(DEFAULT_CHANGES) else set_header(text, format_header())
 

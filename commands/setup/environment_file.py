@@ -1,6 +1,7 @@
 """Reads and edits files of environment variables, which have one NAME=VALUE per line.
 
-systemd loads these files with `EnvironmentFile=`. For a node set up with `--dir`, the commands load them instead.
+systemd loads these files with `EnvironmentFile=`. For a node set up with `--dir`, Barnabas's own commands load the
+files instead.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ def read_lines(file: Path) -> list[str]:
 def read_variables(file: Path, *, is_for_systemd: bool = False) -> dict[str, str]:
     """Reads a file of NAME=VALUE lines. With `is_for_systemd`, lines with `export` are ignored, as systemd does.
 
-    Raises SetupError for a malformed line, without quoting it, because the file has secrets.
+    Raises SetupError for a malformed line. The message does not quote the line, because the file has secrets.
     """
     variables = {}
     for number, line in enumerate(read_lines(file), 1):
@@ -114,7 +115,9 @@ def _find_problem(line: str, *, is_for_systemd: bool) -> str | None:
 
 
 def set_variables(text: str, changes: Mapping[str, str | None]) -> str:
-    """Returns the text with these variables set, or removed if their value is None."""
+    """Returns the text of an environment file with the variables in `changes` set. A value of None removes the
+    variable.
+    """
     kept = [line for line in text.splitlines() if not ((found := _ASSIGNMENT.fullmatch(line)) and found[1] in changes)]
     added = [f"{name}={_quote(value)}" for name, value in changes.items() if value is not None]
     return "".join(f"{line}\n" for line in (*kept, *added))

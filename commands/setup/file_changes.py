@@ -1,4 +1,7 @@
-"""Plans changes to files that people may have edited. Only the keys that the plan shows are changed."""
+"""Plans changes to generated files that users may have edited.
+
+Only the keys that are listed in the printed plan are changed.
+"""
 
 from __future__ import annotations
 
@@ -73,7 +76,7 @@ def read_settings(file: Path) -> Mapping[str, Any]:
 
 
 def plan_content(file: Path, content: str, mode: int) -> list[FileChange]:
-    """Plans writing a whole file, such as a certificate, unless it already has this content."""
+    """Plans to write a whole file, such as a certificate. Returns no change if the file already has this content."""
     if file.exists() and file.read_bytes() == content.encode():
         return []
     return [FileChange(file, content.encode(), mode, [f"{file.name}: {'replaced' if file.exists() else 'new'}"])]
@@ -121,7 +124,7 @@ def plan_settings(
 
 
 def edit_settings(file: Path, changes: Mapping[str, Any]) -> str:
-    """Returns the file's text with the changes."""
+    """Returns the text that a settings file would have with the keys in `changes` applied. Does not write the file."""
     text = read_text(file)
     return _FORMATS[file.suffix].edit(text, changes) if changes else text
 

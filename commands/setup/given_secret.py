@@ -1,6 +1,6 @@
 """Finds a backup secret that the user supplied outside the cluster key, such as in an environment variable.
 
-A command must either use this secret or fail. It must never ignore it silently.
+A command must either use this secret or fail. Silently ignoring the secret is never allowed.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ def find_given_secret(
     """Returns the backup secret given in the environment or in a settings file, or None.
 
     `known` has all cluster keys on this host, and `key` is the current one. Raises SetupError for an invalid secret, or
-    two different ones.
+    if two different secrets are given.
     """
     found = list(_find_in(os.environ, "the environment"))
     if options.given_settings:

@@ -1,8 +1,8 @@
 """`barnabas cluster grow`: gives a cluster three voters and three replicas of everything, while clients run.
 
-Each step compares the cluster with the goal, so running the command again resumes it. The first node has to restart
-once, because the default replication factors cannot be changed at runtime. The restart waits until the other nodes can
-take over.
+Each step compares the cluster with the goal, so an interrupted command resumes when it is run again. The first node has
+to restart once, because the default replication factors cannot be changed at runtime. The restart waits until the other
+nodes can take over.
 """
 
 from __future__ import annotations
@@ -65,7 +65,11 @@ def grow(client: Client, options: argparse.Namespace, wait_for_moves: Callable[[
 
 
 def _find_local_node(plan: Plan, folder: str | None, cluster_id: str) -> NodeSetup | None:
-    """Returns this machine's node, if it belongs to the cluster and the user may change it."""
+    """Returns the `NodeSetup` for the node on this machine.
+
+    Returns None if there is no such node, if it belongs to another cluster, or if the user may not read its cluster
+    key.
+    """
     installation = Installation(folder)
     if not os.access(installation.key, os.R_OK) or not installation.is_set_up:
         return None
@@ -82,7 +86,8 @@ def _find_state_folder() -> Path:
 
 
 def _plan_local_node(local: NodeSetup, cluster: Membership) -> bool:
-    """Plans to update this machine's node with higher default replication factors and the cluster's current addresses.
+    """Plans to update the files of this machine's node with higher default replication factors and the cluster's
+    current addresses.
 
     Returns whether the node must restart.
     """

@@ -1,8 +1,8 @@
 """The steps of `barnabas cluster grow` that add replicas, and raise min.insync.replicas.
 
-A new replica counts towards min.insync.replicas before it is copied. So a topic with one replica and a minimum of two,
-as after a restore, would reject writes during the copy. The topic's min.insync.replicas is therefore lowered during the
-copy, and a file keeps the old value in case the command is interrupted.
+A new replica counts towards min.insync.replicas even before it has copied the leader's log. So a topic with one replica
+and min.insync.replicas=2, as after a restore, would reject writes during the copy. The topic's min.insync.replicas is
+therefore lowered during the copy, and a file keeps the old value in case the command is interrupted.
 """
 
 from __future__ import annotations

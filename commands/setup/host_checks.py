@@ -1,4 +1,4 @@
-"""Checks the host before a command changes it: permissions, its name, ports and the data directory."""
+"""Checks the host before a command changes it: permissions, the host name, ports and the data directory."""
 
 from __future__ import annotations
 
@@ -34,7 +34,10 @@ CONNECT_S: Final = 5.0
 
 
 def open_installation(folder: str | None) -> Installation:
-    """Returns the node's installation, locked. Raises SetupError if this process may not change it."""
+    """Returns the `Installation` that has the paths of this host's node, after locking it against other commands.
+
+    Raises SetupError if this process may not change the node's files.
+    """
     installation = Installation(folder)
     if installation.is_system:
         if not SYSTEMD_MARKER.is_dir():
@@ -68,7 +71,9 @@ def check_writable(folder: Path) -> None:
 
 
 def choose_bind_address(host: str) -> str:
-    """Checks that the host is this machine, and returns the address on which its node listens."""
+    """Checks that the name or address `host` belongs to this machine, and returns the address that the node should
+    bind.
+    """
     try:
         families = {each[0] for each in socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)}
     except OSError as error:

@@ -1,8 +1,8 @@
-"""Finds the current cluster key among the copies that a host has or is given.
+"""Finds the current cluster key among the copies that are stored on a host or given with `--key`.
 
-Users may overwrite `cluster.key` with an older or newer key, so it does not show the host's state. Like `--key`, it is
-only a candidate. The commands keep a hidden copy of the key from which they last generated the host's files. They read
-the current backup settings from the generated files.
+Users may overwrite `cluster.key` with an older or newer key, so that file does not show which key the host is using.
+Like `--key`, it is only a candidate. The setup commands keep a hidden copy of the key from which they last generated
+the host's files. The commands read the current backup settings from the generated files.
 """
 
 from __future__ import annotations
@@ -33,8 +33,8 @@ class HostKeys:
     def __init__(self, installation: Installation, given_file: Path | None = None, *, is_restore: bool = False) -> None:
         """Reads the cluster keys stored on the host, and the key in `given_file` (`--key`).
 
-        Raises SetupError if there is no key, or if a key belongs to another cluster. Also raises it if the key in
-        `given_file` has an older CA than the host, except during a restore (`is_restore`).
+        Raises SetupError if there is no key, or if a key belongs to another cluster. Also raises SetupError if the key
+        in `given_file` has an older CA than the host, except during a restore (`is_restore`).
         """
         settings = read_settings(installation.server_settings) if installation.is_set_up else {}
         applied, stored = installation.read_applied_key(), installation.read_key()
@@ -54,15 +54,17 @@ class HostKeys:
         self.installed = installed = _find_installed(stored, applied, settings, self._read_secret)
         """The cluster key that matches the host's generated files as they are now, or None."""
         self.own = installed
-        """The host's cluster key when `--key` is ignored.
+        """The cluster key that the host would use if `--key` were not given.
 
-        It has the values of `installed`. If cluster.key exists and its CA is not older, the CA comes from cluster.key
-        instead.
+        This is the key that matches the host's generated files (`installed`). But its CA comes from the file
+        cluster.key, if that file exists and does not have an older CA.
         """
         if stored is not None and installed is not None and not is_replaced_by(stored, installed):
             self.own = installed.with_ca_of(stored)
         self.base = given or self.own or key
-        """The key whose CA the host should use: the key from `--key` if there is one, and otherwise `own`."""
+        """The key whose CA the host should use: the key from `--key` if there is one, and otherwise the host's own key
+        (`own`).
+        """
         self.candidates = [each for each in (given, stored, installed) if each is not None]
         if given_file is not None and not is_restore:
             check_not_outdated(installation, given_file, key, self.own)
@@ -84,7 +86,7 @@ class HostKeys:
     def choose(self) -> ClusterKey:
         """Returns the host's current cluster key, without asking the cluster.
 
-        If several backups are equally recent, the one that the node already uses is kept.
+        If the copies of the key name several equally recent backups, the backup that the node already uses is kept.
         """
         key, installation = self.base, self._installation
         is_unproven = self._is_unproven and not installation.next_key.exists()

@@ -1,7 +1,7 @@
-"""`barnabas init`: founds a cluster of one node, or restores one from its key and its backup.
+"""`barnabas init`: creates a new single-node cluster, or restores a cluster from its cluster key and its backup.
 
 A new cluster always gets a new CA. So an `init` that a script repeats on a rebuilt machine cannot split the old
-cluster: no node or client trusts the result.
+cluster: no node or client of the old cluster trusts the new one.
 """
 
 from __future__ import annotations
@@ -122,7 +122,9 @@ def _plan_new_cluster(installation: Installation, host: Host, options: argparse.
 
 
 def _plan_existing_cluster(installation: Installation, host: Host, options: argparse.Namespace) -> _PlannedNode:
-    """Finishes an interrupted `init`, or applies new options such as a backup."""
+    """Plans `init` on a host that already has a cluster: finishes an interrupted `init`, or applies new options such as
+    --backup.
+    """
     old = require_node(installation, host, options.host)
     keys = HostKeys(installation)
     key = keys.choose()

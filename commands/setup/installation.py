@@ -54,7 +54,7 @@ class Installation:
         self.watch_variables = self.folder / "watch.env"
         # These exist only while a command is unfinished.
         self.founding_key = self.folder / ".founding.key"
-        """The path where `init` keeps a new cluster's key until the disk is formatted.
+        """The path where `init` keeps a new cluster's key until the node's data directory is formatted.
 
         `init` formats a disk for a new cluster only while this file exists.
         """
@@ -88,7 +88,7 @@ class Installation:
         """Returns the cluster key that the node's files were generated from, or None if that is unknown.
 
         The key is read from a hidden file. That file survives `rm *`, and so may be left over from an earlier cluster.
-        It is used only if server.properties has the same cluster id.
+        The file is used only if server.properties has the same cluster id.
         """
         if not (self.applied_key.exists() and self.server_settings.exists()):
             return None
@@ -109,7 +109,7 @@ class Installation:
         return self.ca.exists() and base64.b64encode(key.ca_certificate) in b"".join(self.ca.read_bytes().split())
 
     def find_foreign_files(self) -> list[Path]:
-        """Returns the files that a setup command would overwrite, although no setup command created them.
+        """Returns the files that a setup command would overwrite, but that no setup command created.
 
         For example, they may belong to a node that was set up by hand.
         """

@@ -1,7 +1,7 @@
-"""`barnabas join`: adds a node, rebuilds an emptied one, or replaces a dead one.
+"""`barnabas join`: adds a node, rebuilds a node that has lost its data, or replaces a dead node.
 
-It formats a disk only after the running cluster has responded, and the node becomes a voter only once it has caught up.
-Auto-join stays off, so that a replaced machine that comes back cannot make itself a voter again.
+The command formats a disk only after the running cluster has responded, and the node becomes a voter only once it has
+caught up. Auto-join stays off, so that a replaced machine that comes back cannot make itself a voter again.
 """
 
 from __future__ import annotations
@@ -145,7 +145,7 @@ def _update_key(
     """Updates the cluster key with the addresses and the backup that the running cluster uses, since a saved key may be
     outdated.
 
-    Returns the updated key, and whether the user must save a new copy of it.
+    Returns the updated key, and whether the user must save a new copy of the key.
     """
     node = setup.node
     running = [read_reported(each.settings) for each in cluster.serving]

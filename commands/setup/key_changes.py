@@ -32,8 +32,9 @@ def plan_key_files(
     """Plans to write the cluster key. Returns the changes to make before the generated files are written, and the
     changes to make afterwards.
 
-    The first list writes cluster.key. The second writes the hidden copy that shows which key the files were generated
-    from. If the command is interrupted in between, the next run sees that the two differ, and finishes the work.
+    The first list writes cluster.key. The second list writes a hidden copy of the key, which records the key that the
+    files were generated from. If the command is interrupted in between, the next run sees that cluster.key and the
+    hidden copy differ, and finishes the work.
     """
 
     def record(content: ClusterKey) -> list[FileChange]:
@@ -51,8 +52,8 @@ def choose_node_variables(
 ) -> dict[str, str | None]:
     """Returns the variables to write to node.env for the cluster key `key`. A value of None removes the variable.
 
-    `before` has the host's previous cluster keys. A variable whose value matches one of these keys has not been edited
-    by the user, so it is updated.
+    `before` has the host's previous cluster keys. If a variable still has the value from one of those keys, the user
+    has not edited it, so it is updated.
 
     Credentials that the user has edited are kept until the backup's URL or secret changes. An edited backup secret is
     always overwritten. Otherwise the saved cluster key could not decrypt the backup.
@@ -69,8 +70,8 @@ def choose_node_variables(
 def find_unapplied_variables(installation: Installation, old: ClusterKey, key: ClusterKey) -> list[str]:
     """Returns a warning for each variable of the cluster key that is missing or different in node.env or watch.env.
 
-    Call this if it is unknown which key the host's files were generated from. A difference could then mean that the
-    user edited the file, or that cluster.key was overwritten. So the files are left as they are.
+    Call this if it is unknown which cluster key the host's files were generated from. A difference could then mean that
+    the user edited the file, or that cluster.key was overwritten. So the files are left as they are.
     """
     files = [(installation.watch_variables, old.watch_variables, key.watch_variables)]
     if old.backup == key.backup:
@@ -87,11 +88,12 @@ def find_unapplied_variables(installation: Installation, old: ClusterKey, key: C
 def build_notice(
     installation: Installation, key: ClusterKey, before: Sequence[ClusterKey], *, is_required: bool
 ) -> list[str]:
-    """Returns the lines that ask the user to save the cluster key again, or an empty list if that is unnecessary.
+    """Returns the lines that ask the user to save a new copy of the cluster key, or an empty list if that is
+    unnecessary.
 
     Saving is necessary if the CA, the backup or an alert receiver has changed, or if `is_required` is set.
 
-    `before` has the host's previous keys, beginning with the key that its files were generated from.
+    `before` has the host's previous keys, beginning with the key that the host's files were generated from.
     """
     changed = {name for each in before for name in describe_changes(each, key)}
     has_new_settings = not changed.isdisjoint(SETTINGS)

@@ -1,8 +1,8 @@
 """Keeps the dynamic settings of a retired node or disk from applying to its successor.
 
 Kafka stores dynamic settings by broker id, and cordons by directory path. So a new machine or disk with the same id or
-path inherits them. They can be changed only while the broker runs, so they are removed after the new node or disk has
-started.
+path inherits them. These settings can be changed only while the broker runs, so they are removed after the new node or
+disk has started.
 """
 
 from __future__ import annotations
@@ -31,8 +31,8 @@ _ALL: Final = "*"
 def plan_removal(setup: NodeSetup, directories: LogDirectories, *, is_new_member: bool = False) -> None:
     """Plans to remove the dynamic settings that a former node with this id, or a former disk at this path, has left.
 
-    For a disk, this means its cordon, the setting that keeps new replicas off it. Only a disk that is yet to be
-    formatted loses its cordon. Add this step after the step that starts the node.
+    The only such setting of a disk is its cordon, which keeps new replicas off the disk. The cordon is removed only if
+    the disk has yet to be formatted. Add this step after the step that starts the node.
     """
     if is_new_member and not directories.formatted:
         text = f"Remove any settings that an earlier node {setup.node.id} has left"
@@ -45,7 +45,7 @@ def plan_removal(setup: NodeSetup, directories: LogDirectories, *, is_new_member
 def warn_of_cordon(setup: NodeSetup) -> None:
     """Warns if the node or one of its log directories is cordoned, and so gets no new replicas.
 
-    The cordon is not removed. When the command is run again, it cannot tell a new disk from a disk that was
+    The cordon is not removed, because a repeated setup command cannot tell a new disk from a disk that was
     decommissioned on purpose.
     """
     node_id = setup.node.id

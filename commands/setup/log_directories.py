@@ -1,4 +1,6 @@
-"""Checks which of a node's log directories are formatted. An empty one may be a volume that is not mounted."""
+"""Checks which of a node's log directories are formatted. An empty directory may be the mount point of a volume that is
+not mounted.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +43,7 @@ def read_directories(installation: Installation, node: NodeSpec) -> LogDirectori
     """Sorts the node's log directories into formatted and unformatted ones.
 
     An unreadable metadata directory raises an error. Any other unreadable directory is left out, because the node can
-    start without it, and then reports the failure itself.
+    start without that directory, and then reports the failure itself.
     """
     found = LogDirectories([], [])
     for each in list_directories(installation, node):
@@ -56,7 +58,9 @@ def _find_own(directory: Path, node: NodeSpec) -> Path:
 
 
 def check_directories(installation: Installation, node: NodeSpec, cluster_id: str) -> LogDirectories:
-    """Returns the node's log directories. Raises SetupError unless each belongs to this node, or can be formatted."""
+    """Returns the node's log directories. Raises SetupError if a directory neither belongs to this node nor can be
+    formatted.
+    """
     found = read_directories(installation, node)
     for each in found.formatted:
         own = _find_own(each, node)
@@ -81,8 +85,8 @@ def has_partitions(directory: Path) -> bool:
 def ask_about_empty(plan: Plan, directories: LogDirectories) -> None:
     """Makes the plan ask for confirmation before it formats an empty log directory, whose disk may just be unmounted.
 
-    A node with a single log directory gets no question. There, replacing that directory is the reason why the user runs
-    the command.
+    The user is not asked if the node has only one log directory. In that case, replacing that directory is the very
+    purpose of the command.
     """
     if directories.unformatted and len(directories.formatted) + len(directories.unformatted) > 1:
         plan.ask(

@@ -78,7 +78,9 @@ class Membership(NamedTuple):
         return complete_hosts({each.id: each.address.host for each in self.members.values()}, reported)
 
     def update_addresses(self, key: ClusterKey, without: int | None = None) -> ClusterKey:
-        """Returns the cluster key with the current addresses of all nodes, except the node `without`."""
+        """Returns a copy of the cluster key that lists the current addresses of all nodes. The node with the id
+        `without` is left out.
+        """
         endpoints = self.votes.endpoints | {each.id: each.controller_endpoints for each in self.serving}
         controllers = [own[CONTROLLER] for node, own in endpoints.items() if node != without and CONTROLLER in own]
         return set_addresses(key, [each.address for each in self.members.values() if each.id != without], controllers)
@@ -105,7 +107,7 @@ def connect_with_key(
 ) -> Client:
     """Returns an admin client with a certificate issued from the cluster key.
 
-    The client needs none of the host's files, so a command can check the cluster before it writes them.
+    The client needs none of the host's files, so a command can check the cluster before writing those files.
     """
     authority = key.authority
     store = authority.issue(ADMIN_USER)
@@ -131,7 +133,7 @@ def is_node_at(key: ClusterKey, address: str) -> bool:
 
 
 def has_active_controller(key: ClusterKey, controllers: Collection[str]) -> bool:
-    """Whether the quorum of these controllers has a leader, after allowing time for an election."""
+    """Whether the controllers at these addresses have a quorum leader. Waits long enough for an election to finish."""
     if not controllers:
         return False
     client = connect_with_key(key, controllers, PROBE_SETTINGS, of_controllers=True)

@@ -119,9 +119,10 @@ def read_receivers(options: argparse.Namespace) -> dict[str, str]:
 
 
 def share_receivers(key: ClusterKey, receivers: dict[str, str]) -> ClusterKey:
-    """Returns the cluster key with the alert receivers added, except the ping URL.
+    """Returns a copy of the cluster key with the alert receivers added, so that all hosts share them. The ping URL is
+    left out.
 
-    Each host needs its own ping URL, or the other hosts' pings would hide its failure.
+    Each host needs its own ping URL. With a shared URL, the pings of healthy hosts would hide the failure of one host.
     """
     shared = {name: value for name, value in receivers.items() if name != PING_VARIABLE}
     return count_revision(key, replace(key, watch_variables=key.watch_variables | shared))

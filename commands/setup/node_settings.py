@@ -33,8 +33,8 @@ VOTER_IDS: Final = (1, 2, 3)
 REPLICAS: Final = 3
 MIN_IN_SYNC: Final = 2
 NODE_NAME: Final = "barnabas-node"
-"""The common name in every node's certificate. With one shared principal, a new node needs no change to
-`super.users`.
+"""The common name in every node's certificate. All nodes therefore share one principal, so a new node needs no change
+to `super.users`.
 """
 ADMIN_USER: Final = revocation.ADMIN_USER
 REGISTRY_USER: Final = revocation.REGISTRY_USER
@@ -67,7 +67,7 @@ class NodeSpec(NamedTuple):
     replicas: int
     """The replication factor of new topics."""
     other_listeners: Mapping[str, tuple[str, ...]] = {}
-    """The entries that the user has added to `listeners` and `advertised.listeners`."""
+    """The entries that the user has added to `listeners` and `advertised.listeners`, keyed by the setting's name."""
     is_controller: bool = True
 
     def find_data(self) -> Path:
@@ -84,7 +84,9 @@ class NodeSpec(NamedTuple):
 
     @property
     def local_address(self) -> str:
-        """The loopback address on which the console and the metrics endpoint listen. They have no TLS."""
+        """The loopback address on which the console and the metrics endpoint listen. They listen only on loopback
+        because they have no TLS.
+        """
         return self.bind_address if is_loopback(self.bind_address) else "127.0.0.1"
 
 
@@ -139,8 +141,8 @@ def read_spec(installation: Installation) -> NodeSpec:
 
 
 def build_replication_settings(replicas: int) -> dict[str, str]:
-    """Returns the default replication factors and ISR minimums for `replicas` replicas. Changing them needs a
-    restart.
+    """Returns the default replication factors and minimum ISR sizes for a cluster that keeps `replicas` replicas.
+    Changing these settings needs a restart.
     """
     factors = [
         "default.replication.factor",

@@ -1,4 +1,7 @@
-"""The steps that bring a host's files and services to a wanted state. All commands that change a node share them."""
+"""The steps that bring a host's files and services to a wanted state.
+
+All commands that change a node use these steps.
+"""
 
 from __future__ import annotations
 
@@ -55,17 +58,19 @@ class WantedFiles(NamedTuple):
     """A command's options for writing a node's files (`NodeSetup.plan_files`), such as settings to override."""
 
     settings: Mapping[str, str | None] = {}
-    """The keys to set in server.properties, even over the user's edits. None removes a key."""
+    """The keys to set in server.properties, even if the user has edited them. A value of None removes a key."""
     credentials: Mapping[str, str] = {}
-    """The variables to set in node.env, even over the user's edits."""
+    """The variables to set in node.env, even if the user has edited them."""
     receivers: Mapping[str, str] = {}
     """This host's own alert receivers, as variables for watch.env."""
     key_file: Path | None = None
-    """For a new cluster, the temporary path to which the key is written instead of cluster.key."""
+    """For a new cluster, the temporary path to which the cluster key is written instead of cluster.key."""
     is_upgrade: bool = False
     forces_restart: bool = False
     forces_reminder: bool = False
-    """Whether to remind the user to save the key even if its CA, backup and alert receivers stay the same."""
+    """Whether to remind the user to save a copy of the cluster key even if its CA, backup and alert receivers stay the
+    same.
+    """
 
     def with_settings(self, settings: Mapping[str, str | None]) -> WantedFiles:
         return self._replace(settings={**self.settings, **settings})
@@ -87,7 +92,10 @@ class WantedFiles(NamedTuple):
 
 
 class PlannedFiles(NamedTuple):
-    """What has to happen after a plan has changed the node's files: a restart, and tests of new alert receivers."""
+    """The result of `NodeSetup.plan_files`, which plans changes to a node's configuration files.
+
+    It says whether the changes need a restart, and which alert receivers are new and must be tested.
+    """
 
     needs_restart: bool
     new_receivers: Mapping[str, str]
@@ -109,7 +117,10 @@ class NodeSetup:
         self.was_running: Final = self.services.node.is_running()
 
     def with_key(self, key: ClusterKey) -> NodeSetup:
-        """Returns a copy that has another key of the same cluster, and adds its steps to the same plan."""
+        """Returns a copy of this object that uses another cluster key of the same cluster.
+
+        The copy adds its steps to the same plan as this object.
+        """
         assert key.cluster_id == self.key.cluster_id
         other = copy(self)
         other.key = key
@@ -140,7 +151,9 @@ class NodeSetup:
                 self.plan.add(f"Create the system user {SERVICE_USER}", lambda: create_service_user(user_id))
 
     def plan_backup_move(self, known: Sequence[ClusterKey]) -> None:
-        """Plans to write a "backup has moved" marker into each earlier backup that the `known` keys name."""
+        """Plans to write a "backup has moved" marker into each earlier backup whose URL is in one of the `known`
+        cluster keys.
+        """
         if left := backup_moves.list_left_backups(self.installation, self.key, known):
             urls = ", ".join(str(each.backup_url) for each in left)
             move = partial(backup_moves.record_move, self.installation, self.key, left)
@@ -246,7 +259,7 @@ class NodeSetup:
     ) -> None:
         """Writes the cluster key, prints the reminder to save it, and then writes the generated files.
 
-        This order ensures that the owner is told to save a new secret before the node can use it.
+        This order ensures that the user is told to save a new backup secret before the node can use that secret.
         """
         if needs_restart:
             self.installation.write(self.installation.restart_marker, b"")
@@ -286,7 +299,10 @@ class NodeSetup:
             self.plan.add(text, format_directories)
 
     def plan_new_data(self, text: str, fill: Callable[[], None], details: Sequence[str] = ()) -> None:
-        """Plans a step that fills the node's empty directories, while the node is stopped."""
+        """Adds a plan step that stops the node, and then calls `fill` to write data into its empty directories.
+
+        `text` and `details` describe the step to the user.
+        """
 
         def run() -> None:
             self._prepare_directories()
@@ -300,7 +316,8 @@ class NodeSetup:
             self.installation.give_to_service(each)
 
     def plan_start(self, files: PlannedFiles, *, has_new_data: bool) -> None:
-        """Plans to start the node, to restart it if its files have changed, or else just to check that it is ready.
+        """Adds the plan step that gets the node running. A stopped node is started. A running node is restarted if its
+        files have changed, and is otherwise only checked for readiness.
 
         Set `has_new_data` if an earlier step stops the node and fills its directories (`plan_new_data`).
 
@@ -349,7 +366,7 @@ class NodeSetup:
         self.installation.restart_marker.unlink(missing_ok=True)
 
     def start_before_others(self) -> list[str]:
-        """Starts the node during a change that every host has to make, such as a new cluster key.
+        """Starts the node during a change that every host has to make, such as installing a new cluster key.
 
         Returns the addresses of the controllers that do not respond yet. If all respond, waits until the node is ready,
         and returns an empty list.
@@ -364,10 +381,10 @@ class NodeSetup:
         """Waits until the started node is ready, unless it cannot become ready yet.
 
         Returns an empty list once the node is ready. If the quorum has no leader, or a controller in `required` is
-        down, returns the addresses of the controllers that are down instead.
+        down, the method does not wait, and returns the addresses of the controllers that are down.
 
         Counting the controllers that respond would not show whether there is a quorum, because the cluster key's list
-        of controllers may be outdated. So they are asked whether they have a leader.
+        of controllers may be outdated. So the controllers are asked whether they have a leader.
         """
         controllers = {*self.key.controllers, *required}
         missing = self._find_missing(controllers)

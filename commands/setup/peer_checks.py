@@ -1,4 +1,7 @@
-"""Checks for `join` that rely on the running nodes' health reports, since a machine cannot test its own firewall."""
+"""The checks of `barnabas join` that use the health reports of the running nodes.
+
+These reports are needed because a machine cannot test its own firewall.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +31,8 @@ def warn_of_faulty_nodes(client: Client, nodes: Iterable[int]) -> None:
 def check_own_ports(setup: NodeSetup, client: Client, *, is_new: bool) -> None:
     """Raises SetupError unless the other nodes can reach this node.
 
-    If they cannot, a new node is stopped first, so that no partitions are assigned to it.
+    If this node is unreachable and new to the cluster (`is_new`), it is stopped before the error is raised, so that no
+    partitions are assigned to it.
     """
     closed = _find_closed_ports(client, setup.node.id)
     for each in closed:

@@ -45,7 +45,10 @@ class Plan:
         self.steps.append(Step(text, run, details))
 
     def remind(self, lines: Sequence[str]) -> None:
-        """Prints a reminder during a step, and sets `has_reminded`, so that the command's summary can repeat it."""
+        """Prints a reminder to the user while a step of the plan runs.
+
+        Also sets `has_reminded`, so that the command's final summary can repeat the reminder.
+        """
         self.has_reminded = True
         say(*(f"      {line}" for line in lines))
 
@@ -97,7 +100,8 @@ def wait_until_clear(
     timeout_s: float | None = WAIT_S,
     read_progress: Callable[[], int] = lambda: 0,
 ) -> None:
-    """Polls `find_obstacle` until it returns None instead of a reason to wait. A long wait prints that reason.
+    """Calls `find_obstacle` repeatedly until it returns None. Any other result is a reason to keep waiting, and is
+    printed if the wait is long.
 
     Raises SetupError after `timeout_s`. The timeout starts over whenever `read_progress` returns a higher number.
     """

@@ -1,4 +1,6 @@
-"""Sends a test alert to a host's new alert receivers, with the user and environment that `doctor --watch` will have."""
+"""Sends a test alert to a host's new alert receivers. The test uses the Unix user and the environment that
+`doctor --watch` will have.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`barnabas replace-key`: replaces a leaked key, with the CA and every generated password.
+"""`barnabas replace-key`: replaces a leaked cluster key, including its CA and every generated password.
 
 No node ever trusts both CAs, so a cluster is down until most of its voters have the new key. The passwords change
 before the nodes restart. The restarts then close all connections that used the old passwords, even on nodes that do not
@@ -87,7 +87,8 @@ def _plan_new_key(
 ) -> ClusterKey:
     """Creates a cluster key with a new CA, plans the replacement of all generated passwords, and returns the key.
 
-    The key is stored only after the passwords have changed. Until then, a repeated command starts over.
+    The key is stored only after the passwords have changed. Until then, running the command again starts from the
+    beginning.
     """
     client = connect_with_key(old_key, [read_spec(installation).broker_address, *old_key.brokers])
     try:
@@ -124,7 +125,9 @@ def _plan_new_key(
 def _plan_client_folders(
     plan: Plan, client: Client, cluster: Membership, cluster_id: str, ca: str, output: Path
 ) -> dict[str, str]:
-    """Generates a new password for each client, and plans its settings folder under `output`. Returns the passwords."""
+    """Generates a new password for each application user, and plans to write each user's settings folder under
+    `output`. Returns the passwords by user name.
+    """
     access = describe_access(cluster, cluster_id, ca)
     passwords = {name: users.generate_password() for name in users.list_users(client)[0]}
     for name, password in passwords.items():
@@ -135,10 +138,11 @@ def _plan_client_folders(
 
 
 def _end_tokens(setup: NodeSetup, missing: list[str]) -> None:
-    """Revokes all delegation tokens, which is a side effect of storing the built-in users' passwords again.
+    """Revokes all delegation tokens. This is done by storing the built-in users' passwords again, which revokes the
+    tokens as a side effect.
 
     Does nothing if `missing` lists controllers that do not accept the new cluster key yet. Until every node has
-    restarted, the old key could create new tokens anyway.
+    restarted, anyone with the old key could create new tokens anyway.
     """
     if not missing:
         with setup.connect() as client:

@@ -1,4 +1,4 @@
-"""`barnabas init --restore`: brings a lost cluster back as one node, which the others then join."""
+"""`barnabas init --restore`: brings a lost cluster back as one node, which the other nodes then join."""
 
 from __future__ import annotations
 
@@ -99,7 +99,8 @@ def choose_point(
 ) -> PointHeader | None:
     """Returns the header of the backup point to restore, or None if an interrupted run has already restored the data.
 
-    Raises SetupError if a node of the supposedly lost cluster responds at one of the addresses in the key `saved`.
+    Raises SetupError if a node of the supposedly lost cluster responds at one of the addresses listed in the cluster
+    key `saved`.
     """
     has_begun = (data / RESTORE_IN_PROGRESS).exists()
     if not has_begun:

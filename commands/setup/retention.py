@@ -39,7 +39,8 @@ def describe_hold(setup: NodeSetup) -> list[str]:
     """Returns a warning for the command's summary if the node has suspended retention, and otherwise no lines.
 
     Retention is suspended if the node has data whose former retention settings are unknown. Setting a cluster-wide
-    retention ends the suspension without changing server.properties, so the running node is asked.
+    retention ends the suspension without changing server.properties, so this function asks the running node instead of
+    reading that file.
     """
     with setup.connect() as client:
         if not is_held(read_broker_settings(client, setup.node.id)):

@@ -1,4 +1,6 @@
-"""`barnabas service`: starts and stops the node and the watcher that `init` or `join` has set up."""
+"""`barnabas service`: starts and stops the two services that `init` or `join` has set up: the node, and the watcher
+(`doctor --watch`).
+"""
 
 from __future__ import annotations
 
@@ -68,10 +70,11 @@ def _read_pending_choice(installation: Installation) -> HistoryChoice | None:
 
 
 def _list_awaited(choice: HistoryChoice | None) -> list[str]:
-    """Returns the address of the controller that this node needs in order to start after `keep-history`, as a list.
+    """Returns a list with the address of the controller that this node must reach before it can start, or an empty
+    list.
 
-    `keep-history` declares one controller's metadata log to be the valid one. A majority without that controller is not
-    enough for the node. The list is empty if the node waits for no particular controller.
+    A node waits for a particular controller after `barnabas keep-history`, which declares that controller's metadata
+    log to be the valid one. A majority of the other controllers is then not enough for the node to start.
     """
     if choice is None or CONTROLLER not in choice.awaited_addresses:
         return []

@@ -1,4 +1,7 @@
-"""Runs the node and its watcher: as systemd units, or with `--dir` as background processes."""
+"""Runs the node and its watcher (`doctor --watch`) as services.
+
+They are systemd units, or background processes if the node was set up with `--dir`.
+"""
 
 from __future__ import annotations
 
@@ -77,7 +80,8 @@ class SystemdService:
 class BackgroundProcess:
     """A service that runs as a background process, for an installation with `--dir`.
 
-    The process holds a file lock while it runs. Unlike a PID file, a lock can never point to another process.
+    The process holds a file lock while it runs. Unlike a PID file, a lock cannot be left over and then refer to an
+    unrelated process.
     """
 
     def __init__(self, installation: Installation, name: str, words: Sequence[str], variables: Path) -> None:
@@ -144,8 +148,9 @@ def find_services(installation: Installation) -> Services:
 
 
 def build_environment(installation: Installation, variables: Mapping[str, str]) -> dict[str, str]:
-    """Returns the environment variables for a service, without the Kafka, Barnabas and store variables of the caller's
-    shell.
+    """Returns the environment variables with which to run the node or its watcher.
+
+    The caller's own variables for Kafka, Barnabas and object stores are not passed on.
     """
     if installation.is_system:
         return {"PATH": os.defpath, "HOME": str(installation.default_data.parent), **variables}
@@ -157,7 +162,7 @@ def build_environment(installation: Installation, variables: Mapping[str, str]) 
 def run_as_service(installation: Installation, *words: str, variables: Mapping[str, str] | None = None) -> str:
     """Runs a `barnabas` command with the node's user and environment, and returns its standard output.
 
-    Its standard error is not captured. Raises SetupError if it fails.
+    Standard error is not captured. Raises SetupError if the command fails.
     """
     if variables is None:
         variables = read_variables(installation.node_variables)

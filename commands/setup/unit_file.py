@@ -33,7 +33,9 @@ def parse_unit(text: str) -> dict[str, str]:
 
 
 def edit_unit(text: str, changes: Mapping[str, str | None]) -> str:
-    """Returns the text with these keys set, or removed if their value is None. All other lines stay."""
+    """Returns the text of a systemd unit with the keys in `changes` set. A value of None removes the key. All other
+    lines stay.
+    """
     for key, value in changes.items():
         text = _set_key(text, key, value)
     return text

@@ -1,4 +1,4 @@
-"""The service user and the systemd units of a system installation."""
+"""Creates the Unix user and the systemd units for a node that runs as a system service."""
 
 from __future__ import annotations
 
@@ -26,8 +26,8 @@ from storage.remote.location import parse_url
 UNIT_FOLDER: Final = Path("/etc/systemd/system")
 _PREFIX: Final = find_package_prefix()
 UNIT_PROGRAM: Final = (str(_PREFIX / "bin" / "barnabas"),) if _PREFIX else (sys.executable, "-P", "-m", "barnabas")
-"""The command with which units run Barnabas. It has no release or Python version in its path, so it survives
-upgrades.
+"""The command with which the systemd units run Barnabas. Its path contains no release or Python version, so it stays
+valid after an upgrade.
 """
 _TEMPLATES: Final = {NODE_UNIT: "commands.setup", WATCH_UNIT: "admin.watch"}
 _READ_ONLY_FOLDERS: Final = ("/usr", "/etc", "/boot", "/efi")
@@ -84,7 +84,9 @@ def plan_units(installation: Installation, old_data: Path, data: Path, *, is_upg
 
 
 def build_unit(name: str, data: Path) -> str:
-    """Returns the text of a systemd unit: the manual's template, with this installation's program and data folder."""
+    """Returns the text of a systemd unit: the template from the manual, filled in with the paths of this installation's
+    program and data folder.
+    """
     _, _, text = files(_TEMPLATES[name]).joinpath(name).read_text().partition("\n")
     text = text.replace("/opt/barnabas/bin/barnabas", " ".join(map(_quote, UNIT_PROGRAM)))
     text = text.replace(f"RequiresMountsFor={SYSTEM_DATA.parent}", f"RequiresMountsFor={_quote(str(data))}")

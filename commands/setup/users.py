@@ -25,8 +25,8 @@ from protocol.sasl.scram import SCRAM_SHA_512
 _SERIALS: Final = range(1, 800)
 """The possible serial numbers of a cluster key.
 
-The setup commands encode the serial number in the SCRAM iteration count of the built-in users. If a count such as 5000
-or 8192 decodes to a number outside this range, somebody has set that password by hand.
+The setup commands encode the serial number in the SCRAM iteration count of the built-in users. Other counts, such as
+5000 or 8192, decode to a number outside this range. Such a count shows that somebody has set the password by hand.
 """
 BUILT_IN_USERS: Final = (ADMIN_USER, REGISTRY_USER)
 SCHEMAS: Final = Pattern(ResourceType.TOPIC, SCHEMAS_TOPIC, PatternType.LITERAL)
@@ -62,13 +62,17 @@ def set_built_in_users(client: Client, key: ClusterKey) -> None:
 
 
 def find_key_serial(image: MetadataImage) -> int:
-    """Returns the serial of the cluster's key, which is encoded in the SCRAM iteration counts of the built-in users."""
+    """Returns the serial number of the cluster key, which grows with each `replace-key`. The number is encoded in the
+    SCRAM iteration counts of the built-in users.
+    """
     credentials = [image.scram.credentials.get((SCRAM_SHA_512.type, user)) for user in BUILT_IN_USERS]
     return _find_serial(each.iterations for each in credentials if each is not None) or 1
 
 
 def read_key_serial(client: Client) -> int | None:
-    """Asks a running cluster for the serial of its key. Returns None if no built-in user has a generated password."""
+    """Asks a running cluster for the serial number of its cluster key. Returns None if no built-in user has a generated
+    password.
+    """
     return _find_serial(each.get(SCRAM_SHA_512.name, 0) for each in describe_passwords(client, BUILT_IN_USERS).values())
 
 
@@ -92,7 +96,9 @@ def can_log_in(address: Address, ca: str, user: str, password: str) -> bool:
 
 
 def wait_for_login(addresses: Iterable[Address], ca: str, user: str, password: str) -> None:
-    """Waits until the nodes at all `addresses` accept the user's password, which takes a moment after a change."""
+    """Waits until the nodes at all `addresses` accept the user's password. A changed password takes a moment to reach
+    every node.
+    """
     pending = list(addresses)
 
     def find_obstacle() -> str | None:

@@ -1,9 +1,9 @@
 """Chooses an SQL column type for each field of the loaded values, and warns if a column cannot represent all values.
 
 A few values of a field may have another type than the rest. They count as outliers if there are at most five of them,
-or if they are at most a tenth of all values. They never count as outliers if they exceed a third. DuckDB's
-`json_transform` would silently convert outliers, for example `true` to 1. So a field with outliers is extracted as JSON
-first, and then converted by an expression that makes the outliers NULL.
+or if they are at most a tenth of all values. But they never count as outliers if they are more than a third of all
+values. DuckDB's `json_transform` would silently convert outliers, for example `true` to 1. So a field with outliers is
+extracted as JSON first, and then converted by an expression that makes the outliers NULL.
 
 If field names differ only in letter case, the column gets the more frequent spelling. Some values become a struct only
 if the query names their fields, and otherwise stay JSON: recursive values, Protobuf's `Struct`, untyped maps, and
@@ -73,15 +73,17 @@ class ColumnPlanner:
         self._table, self._origin, self._counter, self._usage, self._options = table, origin, counter, usage, options
         self._variables = 0
         self._usual: dict[FieldPath, str] = {}
-        """For each field that has a few values of an unexpected type, an SQL condition that is true for all its other
-        values.
+        """An SQL condition for each field that has outliers, which are a few values of an unexpected type.
+
+        The condition is true for the field's normal values, and false for its outliers.
         """
         self.warnings: list[str] = []
 
     def plan(self, root: Shape, taken: Collection[str]) -> str | None:
-        """Returns the SQL for a struct that holds the table's columns, or None if there are none.
+        """Chooses a typed column for each field in `root`, which describes the loaded values.
 
-        `taken` has names that other columns already use.
+        Returns an SQL expression for a struct that holds these columns, or None if there are none. `taken` has names
+        that other columns already use.
         """
         if root.is_cut and self._usage.has_all:
             self.warnings.append(f"only the first {FIELDS_MAX} fields, and those that the query names, have a column")
@@ -120,7 +122,7 @@ class ColumnPlanner:
     def _choose_kind(self, shape: Shape, path: FieldPath, kinds: list[str]) -> str | None:
         """Chooses the JSON kind, such as `number`, for a field whose values are of several kinds.
 
-        Returns None if no kind dominates.
+        Returns None if no kind is much more frequent than the others.
         """
         counts = self._counter.count_by(path, _kind_of_json("j", shape))
         if not counts:
@@ -287,13 +289,15 @@ class ColumnPlanner:
         return lambda items: f"list_transform({items}, lambda {name}: {convert(name)})"
 
     def _bind(self, convert: Callable[[str], str]) -> Callable[[str], str]:
-        """Wraps an SQL conversion so that its argument is evaluated once, however often `convert` repeats it."""
+        """Wraps an SQL conversion so that DuckDB evaluates the conversion's argument only once, even if the SQL from
+        `convert` uses that argument several times.
+        """
         each = self._for_each(convert)
         return lambda value: f"{each(f'[{value}]')}[1]"
 
 
 def _kind_of_json(value: str, shape: Shape) -> str:
-    """Returns the SQL for the kind of a JSON value, as `_kinds_of` names it."""
+    """Returns an SQL expression for the kind of a JSON value: `object`, `array`, `boolean`, `string` or `number`."""
     is_decimal = f"try_cast({value} ->> '$' as double) is not null" if shape.has_decimals else "false"
     return f"""case json_type({value}) when 'OBJECT' then 'object' when 'ARRAY' then 'array' when 'BOOLEAN'
         then 'boolean' when 'VARCHAR' then if({is_decimal}, 'number', 'string') else 'number' end"""
@@ -315,5 +319,5 @@ def _is_nested(type_: str) -> bool:
 
 
 def _string(text: str) -> str:
-    """Returns a SQL expression for any text, even one with a zero byte."""
+    """Returns an SQL expression whose value is the string `text`, even if `text` contains a zero byte."""
     return f"decode(from_hex('{text.encode().hex()}'))"

@@ -1,6 +1,6 @@
-"""Converts single decoded values to JSON that DuckDB can read, and to the types that later schema versions give them.
+"""Converts individual decoded values for `barnabas sql`. The functions do no I/O.
 
-Pure.
+A value is converted to JSON that DuckDB can read, or to the type that its field has in a later schema version.
 """
 
 from __future__ import annotations
@@ -52,7 +52,9 @@ def find_promotion(writer: FieldType, reader: FieldType, language: str) -> Conve
 
 
 def _time_text(number: int, type_: FieldType) -> str:
-    """Formats an Avro integer as a date or time, for a field that has gained a logical type in a later version."""
+    """Formats an Avro integer as a date or time, for a field that has gained a logical type in a later schema
+    version.
+    """
     seconds, fraction = (number * 86_400, 0) if type_.kind is Kind.DATE else divmod(number, 10 ** (type_.scale or 0))
     try:
         day, _, clock = (_EPOCH + timedelta(seconds=seconds)).isoformat().removesuffix("+00:00").partition("T")
@@ -73,7 +75,7 @@ def unquote(value: Any) -> Any:
 
 
 def avro_duration(text: str) -> str:
-    """Converts the 12 bytes of an Avro duration to the text of an INTERVAL."""
+    """Converts the 12 bytes of an Avro duration to the text of an SQL INTERVAL."""
     return "{} months {} days {} milliseconds".format(*struct.unpack("<III", text.encode("latin-1")))
 
 

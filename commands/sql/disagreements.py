@@ -1,6 +1,6 @@
-"""Warns about Avro schema changes after which Java and fastavro read different values from old records. Pure.
+"""Warns about Avro schema changes after which Java and fastavro read different values from old records. Does no I/O.
 
-Each function returns warnings, and only about fields that the query may use.
+Each function returns warnings. The warnings cover only fields that the query may use.
 """
 
 from __future__ import annotations
@@ -45,8 +45,8 @@ def of_branch_aliases(branch: History, newest_union: FieldType, usage: FieldUsag
 
 
 def of_logical_types(writer: FieldType, reader: FieldType, chosen: FieldType, usage: FieldUsage) -> list[str]:
-    """Returns a warning if Java and fastavro would read a field's old values differently, because its Avro logical type
-    has changed.
+    """Returns a warning if Java and fastavro would read a field's old values differently, because the field's Avro
+    logical type has changed.
 
     Java interprets the stored number or bytes with the reader's logical type, and fastavro with the writer's. `chosen`
     is the type that the SQL query sees.

@@ -26,7 +26,8 @@ def explain_error(
 ) -> ClientError:
     """Converts a DuckDB error into a ClientError in terms of the user's query, with suggestions for misspelt names.
 
-    `text` is the query, `columns` has all names in its tables, and `empty` its topics without records.
+    `text` is the query. `columns` has the column and field names of the query's tables. `empty` lists the query's
+    topics that have no records.
     """
     message, excerpt = str(error), ""
     if found := _EXCERPT.search(message):
@@ -62,7 +63,10 @@ def describe_missing_topic(name: str, topics: Collection[str]) -> str:
 
 
 def _suggest(name: str, known: Collection[str]) -> str:
-    """Returns a "did you mean" hint for a name, ignoring case and quoted as SQL needs it, or an empty string."""
+    """Returns a "did you mean" hint with the `known` name that resembles `name`, or an empty string if none does.
+
+    Letter case is ignored. The suggested name is quoted if SQL requires that.
+    """
     by_folded = {each.lower(): each for each in known}
     similar = by_folded.get(did_you_mean(name.lower(), by_folded).removeprefix("; did you mean ")[:-1])
     return f"; did you mean {similar if similar.isidentifier() else quote(similar)}?" if similar else ""

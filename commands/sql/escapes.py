@@ -29,7 +29,9 @@ create macro unescape(data) as case when contains(data::text, '\') then array_to
 
 
 def describe_hidden_matches(db: duckdb.DuckDBPyConnection, query: Query, usage: Usage, topic: str) -> Iterator[str]:
-    """Yields a warning for each column that the query searches as text, if JSON escapes in it may hide a match."""
+    """Yields a warning for each column that the query searches as text, if JSON escapes in the column's values may hide
+    a match.
+    """
     literals = "".join(map(literal_of, query.nodes))
     for column in sorted(usage.matched & {"_key", "_value", "_headers"}) if literals else ():
         search = f"select 1 from main.{quote(topic)} where regexp_matches({column}::text, ?) limit 1"

@@ -1,4 +1,7 @@
-"""Counts the values of a field in the loaded rows, for the choice of its type and for warnings."""
+"""Counts the values of a field in the loaded rows.
+
+The counts are used to choose the field's SQL type, and to write warnings.
+"""
 
 from __future__ import annotations
 

@@ -49,12 +49,12 @@ class _File(io.BufferedReader):
 
 
 def is_file(name: str) -> bool:
-    """Tells whether a table's name is that of a file which `load_file` reads."""
+    """Whether a table name in a query refers to a local file that `load_file` can read."""
     return Path(name).suffix.lower() in _ORIGINS and Path(name).is_file()
 
 
 def load_file(context: Context, name: str) -> tuple[Table, list[str]]:
-    """Loads a CSV or JSON file as a table, and returns it with its warnings.
+    """Loads a CSV or JSON file as a table, and returns the table and any warnings.
 
     If the parsers of `produce` reject the file, DuckDB's own reader is used instead, with a warning.
     """
@@ -87,7 +87,7 @@ def load_file(context: Context, name: str) -> tuple[Table, list[str]]:
 
 
 def _read_rows(table: Table, context: Context, rows: CsvTable) -> Iterator[bytes | None]:
-    """Yields each row as an object of strings. An empty cell is null."""
+    """Yields each CSV row as a JSON object whose values are strings. An empty cell becomes null."""
     if rows.names and not rows.names[0]:
         rows.names[0] = "column0"  # pandas and R write the index without a name.
     table.inspect(msgspec.json.encode({name: "" for name in rows.names if name}))
@@ -100,7 +100,8 @@ def _read_values(lines: Iterable[bytes]) -> Iterator[bytes | None]:
 
 
 def describe_guesses(query: Query, loaded: set[str]) -> Iterator[str]:
-    """Yields a warning for each file whose column types DuckDB guesses, because our parsers did not load it.
+    """Yields a warning for each file whose column types DuckDB guesses, because Barnabas's own parsers did not load the
+    file.
 
     There is no warning if the query specifies the types.
     """

@@ -1,4 +1,4 @@
-"""Tracks how the type of a field changes through the later versions of its schema. Pure.
+"""Tracks how the type of a field changes through the later versions of its schema. Does no I/O.
 
 Comparing every pair of versions would be too slow. Instead, each version is matched against one combined summary of all
 later versions, so the work grows only with the total size of the schemas. Nested fields are matched on first use,
@@ -17,7 +17,7 @@ from schemas.field_types import ELEMENT, FieldType, Kind
 
 T = TypeVar("T")
 Spellings: TypeAlias = Mapping[str, frozenset[str]]
-"""A set of names, grouped by their lower-case form."""
+"""Maps each lower-case name to the spellings in which it occurs, such as `sold` to `Sold` and `SOLD`."""
 
 
 def branches_of(type_: FieldType) -> Mapping[str, FieldType]:
@@ -26,10 +26,12 @@ def branches_of(type_: FieldType) -> Mapping[str, FieldType]:
 
 
 class _summary(Generic[T]):
-    """A decorator like `cached_property`, for a `History` value that covers this schema version and all newer ones.
+    """A decorator like `cached_property`, for a property of `History` that summarizes one schema version and all newer
+    ones.
 
-    The decorated method gets the value of the next newer version as its argument, or None in the newest version. The
-    values are computed in a loop, because a subject can have more versions than Python's recursion limit allows.
+    The decorated method's argument is the same property's value for the next newer version, or None if there is no
+    newer version. The values are computed in a loop rather than recursively, because a subject can have more versions
+    than Python's recursion limit allows.
     """
 
     def __init__(self, compute: Callable[[History, T | None], T]) -> None:
@@ -49,7 +51,10 @@ class _summary(Generic[T]):
 
 class Default(NamedTuple):
     source: History
-    """The field's type in the schema version that declares this default, with links to its types in newer versions."""
+    """The type that the field has in the schema version that declares this default.
+
+    It is a `History`, so it also leads to the field's types in newer versions.
+    """
     value: Any
 
 
@@ -60,15 +65,19 @@ class UnionNames(NamedTuple):
     labels: Spellings
     """The labels of the branches, both with and without their namespaces."""
     fields: Spellings
-    """The names of the fields in those of the union's branches that are records."""
+    """The names of the record fields, from all branches of the union that are records."""
 
 
 class History:
-    """The type of a field in one schema version, linked to its type in the next version that has the field."""
+    """The type of a field in one schema version, with a link to the field's type in the next version that has the
+    field.
+    """
 
     def __init__(self, type_: FieldType, newer: History | None = None, name: str = "") -> None:
-        """Links a field's type to the `newer` version. `name` is the field's name in this version, if it is in a
-        record.
+        """Creates the history entry for a field's type in one schema version.
+
+        `newer` is the entry for the next newer version. `name` is the field's name in this version, if the field is in
+        a record.
         """
         self.type, self.newer, self.name = type_, newer, name
         self.newest: History = newer.newest if newer else self
@@ -87,7 +96,8 @@ class History:
     def elements(self, later: Mapping[Kind, History] | None) -> Mapping[Kind, History]:
         """The element types of this array or map, in this schema version and all newer ones.
 
-        The key Kind.ARRAY has the versions in which this type is an array, and Kind.MAP those in which it is a map.
+        The entry for Kind.ARRAY covers the versions in which this type is an array. The entry for Kind.MAP covers the
+        versions in which it is a map.
         """
         later, kind = later or {}, self.type.kind
         if kind not in (Kind.ARRAY, Kind.MAP):
@@ -109,8 +119,9 @@ class History:
 
     @_summary
     def default(self, later: Default | None) -> Default | None:
-        """The field's default value in the newest schema version that has a valid one. Older versions than this one are
-        ignored.
+        """The field's default value, taken from the newest schema version that has a valid default.
+
+        Only this schema version and newer ones are searched. None if none of them has a valid default.
         """
         if later is None and self.type.load_default:
             with suppress(InvalidValueError):
@@ -119,7 +130,9 @@ class History:
 
     @_summary
     def until_rename(self, later: History | None) -> History:
-        """The part of this field's history in which it keeps its present name. Versions after a rename are left out."""
+        """This field's types in this schema version and the newer ones, as long as the field keeps its name. Versions
+        after a rename are left out.
+        """
         return History(self.type, later if later and later.name == self.name else None, self.name)
 
 
@@ -142,7 +155,7 @@ class RecordFields:
         self._by_alias: dict[str, int] = {}
 
     def add_older(self, record: FieldType) -> RecordFields:
-        """Returns a new RecordFields that also covers `record`, the next older version."""
+        """Returns a new RecordFields that also covers `record`, the record's type in the next older schema version."""
         ids, result = self._match(record.members), RecordFields()
         result.histories, result._by_number = dict(self.histories), dict(self._by_number)
         result._by_name, result._by_alias = dict(self._by_name), dict(self._by_alias)
@@ -188,9 +201,9 @@ class RecordFields:
 
 
 class _Reader(NamedTuple):
-    """A candidate for reading an old union branch's values: a branch in a newer schema version.
+    """A union branch in a newer schema version that could read the values of an older version's branch.
 
-    The candidates are sorted, and the first is used.
+    If several branches could, these tuples are sorted, and the first one is used.
     """
 
     version: int
@@ -205,13 +218,13 @@ class UnionBranches:
     def __init__(self) -> None:
         self.own: dict[str, History] = {}
         self._version = 0
-        """The position of this schema version. Each older version has a lower number."""
+        """A number that orders this schema version among the others. Each older version has a lower number."""
         self._readers: dict[tuple[str, ...], _Reader] = {}
 
     def add_older(self, union: FieldType) -> UnionBranches:
-        """Returns a new UnionBranches that also covers `union`, the next older version.
+        """Returns a new UnionBranches that also covers `union`, the union's type in the next older schema version.
 
-        Each branch of `union` is linked to the later branch that reads its values.
+        Each branch of `union` is linked to the later branch that can read its values.
         """
         branches, result = branches_of(union), UnionBranches()
         result.own = {label: History(each, self._find_reader(each, branches)) for label, each in branches.items()}

@@ -1,4 +1,4 @@
-"""Lets a query compare keys that are JSON strings.
+"""Lets a query compare record keys that are JSON strings.
 
 The column `_key` keeps its JSON quotes, because queries may export it. The SQL function `unquote` removes them. If only
 one side of a comparison has quotes, a warning suggests that function.
@@ -36,8 +36,8 @@ class _Operand(NamedTuple):
 
 
 def describe_quoted_keys(db: duckdb.DuckDBPyConnection, nodes: list[Node], topics: Collection[str]) -> Iterator[str]:
-    """Yields a warning for each topic whose keys are JSON strings (`"abc"`) that the query compares with plain text
-    (`abc`).
+    """Yields a warning for each topic whose keys have JSON quotes (`"abc"`), if the query compares these keys with
+    unquoted text (`abc`).
     """
 
     @cache

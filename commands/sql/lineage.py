@@ -1,7 +1,8 @@
-"""Finds the table columns and nested fields from which an SQL expression takes its values (column lineage). Pure.
+"""Finds the table columns and nested fields from which an SQL expression takes its values (column lineage). Does no
+I/O.
 
-The analysis follows aliases, subqueries, CTEs, lambdas and `unnest`. It runs before the tables are read, when their
-columns are still unknown. So an unqualified column name is attributed to every table of its SELECT.
+The analysis follows aliases, subqueries, CTEs, lambdas and `unnest`. The analysis runs before the tables are read, when
+their columns are still unknown. So an unqualified column name is attributed to every table of its SELECT.
 """
 
 from __future__ import annotations
@@ -14,7 +15,9 @@ from commands.sql.syntax import Node, calls, literal_of, operands
 from schemas.field_types import ELEMENT
 
 SUBSCRIPT: Final = "[n]"
-"""The path step that stands for a subscript `x[n]`, which counts from 0 in JSON and from 1 in a list."""
+"""The placeholder for a subscript `x[n]` in the path to a nested field. A subscript counts from 0 in JSON and from 1 in
+a list.
+"""
 _EXTRACTING: Final = re.compile(r"(struct|list|array)_extract|map_extract_value|unnest")
 _READING_JSON: Final = re.compile(
     r"->>?|from_json.*|json_(extract.*|transform.*|keys|type|value|exists|contains|array_length|structure|each|tree)"
@@ -37,7 +40,7 @@ class Access(NamedTuple):
     is_json: bool = False
     """Whether the query treats the value as JSON."""
     is_cast: bool = False
-    """Whether the query casts the value at the end of the path."""
+    """Whether the query casts the value that this column or nested field holds."""
 
 
 class Lineage:
@@ -156,7 +159,9 @@ class Lineage:
 
 
 def selects_of(query: Node) -> Iterator[Node]:
-    """Yields a SELECT itself, or those that a set operation combines."""
+    """Yields the SELECT nodes of a query: the query itself, or the SELECTs that it combines with UNION or a similar
+    operator.
+    """
     if "select_list" in query:
         yield query
     for each in filter(None, query.get("children") or (query.get("left"), query.get("right"))):

@@ -54,7 +54,7 @@ def write_result(db: duckdb.DuckDBPyConnection, text: str, file: Path, formulas:
     """Writes a query's result to a Parquet, CSV or JSON file. An interrupted or failed query leaves an existing file
     intact.
 
-    `group_rows` is the size of a Parquet row group, which DuckDB buffers whole.
+    `group_rows` is the number of rows in a Parquet row group. DuckDB keeps a whole row group in memory.
     """
     kind = FORMATS[file.suffix.lower()]
     partial, unescaped = file.with_name(f".{file.name}.partial"), file.with_name(f".{file.name}.unescaped")
@@ -114,7 +114,9 @@ def _quote_non_finite(found: re.Match[str]) -> str:
 
 
 def _guard_formulas(file: Path, formulas: FormulaGuard) -> Iterator[str]:
-    """Yields the rows of a CSV file that DuckDB has written, with spreadsheet formulas escaped or warned about."""
+    """Yields the rows of a CSV file that DuckDB has written. A cell that a spreadsheet would run as a formula is
+    escaped, or causes a warning.
+    """
 
     def guard(found: re.Match[Any]) -> str:
         return f'"{formulas.check(found[1])}"' if found[2] is None else formulas.check(found[2])

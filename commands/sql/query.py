@@ -115,7 +115,9 @@ class _Loader:
         return [table.name for table in self._tables if isinstance(table, TopicTable) and not table.count]
 
     def load(self) -> str:
-        """Loads the topics and files that the query names, checks its names and types, and returns its text."""
+        """Loads the topics and files that the query names, checks the names and types in the query, and returns the
+        query's text.
+        """
         self._db.execute("set TimeZone = 'UTC'; set enable_progress_bar = false; create schema latest")
         self._db.execute(DEFINE_UNESCAPE)
         self._db.execute(DEFINE_UNQUOTE)
@@ -134,9 +136,11 @@ class _Loader:
         return query.text
 
     def _retry_with_untyped_unions(self, query: Query, context: Context, error: duckdb.Error) -> bool:
-        """Reloads the tables with unions as plain JSON after a type error, and returns whether the query is valid then.
+        """Handles a type error in the query by loading the tables again, with schema unions as plain JSON. Returns
+        whether the query is then valid.
 
-        Up to 0.6.0, unions were plain JSON. So a saved query may apply LIKE to a timestamp in one, for example.
+        Up to release 0.6.0, unions were always plain JSON. So a saved query may treat their values as text, for example
+        by applying LIKE to a timestamp.
         """
         if not any(shape.has_json_form and shape.fields for table in self._tables for shape in table.shape.walk()):
             return False

@@ -1,9 +1,10 @@
-"""Converts a decoded value to the newest version of its schema, applying type promotions, defaults and aliases. Pure.
+"""Converts a decoded value to the newest version of its schema, applying type promotions, defaults and aliases. Does no
+I/O.
 
-The result is JSON for DuckDB. In it, 64-bit integers and NaN are not quoted. Decimals stay quoted, because DuckDB would
-round them otherwise. Unlike an Avro or Protobuf reader, the conversion keeps fields that the newest version has
-dropped, and never narrows a number. If a type has changed in a way that cannot be converted, the value stays as it was
-written.
+The result is JSON for DuckDB. In that JSON, 64-bit integers and NaN are not quoted. Decimals stay quoted, because
+DuckDB would round them otherwise. Unlike an Avro or Protobuf reader, the conversion keeps fields that the newest
+version has dropped, and never narrows a number. If a type has changed in a way that cannot be converted, the value
+stays as it was written.
 """
 
 from __future__ import annotations
@@ -39,8 +40,8 @@ class _Field(NamedTuple):
 
 
 class Resolution:
-    """Converts one field from the writer's schema to the newest one. Members are resolved lazily, as types may
-    recurse.
+    """Converts one field from the writer's schema to the newest schema version. The conversions of nested fields are
+    created on first use, because types may be recursive.
     """
 
     def __init__(
@@ -57,7 +58,9 @@ class Resolution:
         self.type = self._writer
         """The type of the converted value."""
         self.layout = None if is_branch or language != "AVRO" else self._find_layout()
-        """The layout of the field's union, or None if the field is not an Avro union in any version."""
+        """How the field's union is presented to the query (as columns, a struct, a scalar or JSON). None if the field
+        is not an Avro union in any version.
+        """
         self.convert: Convert = self._choose_conversion()
         if language == "AVRO" and not self.layout:
             self._warn_on_use(disagreements.of_logical_types(self._writer, self.reader, self.type, usage))
@@ -107,9 +110,9 @@ class Resolution:
         return self._resolve(history, self.usage.member(name))
 
     def _warn_on_use(self, warnings: list[str]) -> None:
-        """Wraps `convert` so that it records `warnings` when it is called.
+        """Wraps `convert` so that `warnings` are reported only once a value of this field is actually converted.
 
-        A query that reads no such value gets no warning.
+        A query that reads no value of the field therefore gets no warning.
         """
         if not warnings:
             return

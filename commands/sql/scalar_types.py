@@ -1,4 +1,4 @@
-"""Chooses the SQL type of numbers, and of text in files, by what the values have in common."""
+"""Chooses the SQL type for a field of numbers, or for a text field of a local file, by examining the field's values."""
 
 from __future__ import annotations
 
@@ -19,12 +19,15 @@ LAYOUT: Final = f"""case when {NUMERIC_TEXT} and not regexp_matches(x, '[.][0-9]
 """An SQL expression that classifies the string `x` by its format.
 
 For a number, the result is the text with every digit replaced by 0, such as `00.0` for `12.5`. For a date such as
-31.01.2026, it is REGIONAL_DATE. For a null marker such as NA, it is NULL. For anything else, it is an empty string.
+31.01.2026, the result is REGIONAL_DATE. For a null marker such as NA, it is NULL. For anything else, it is an empty
+string.
 """
 _EXPONENT: Final = "coalesce(try_cast(regexp_extract(x, '[eE]([-+]?[0-9]+)$', 1) as int), 0)"
 _SCALE: Final = rf"(len(regexp_extract(x, '\.([0-9]*[1-9])', 1)) - {_EXPONENT})"
 _DIGITS: Final = f"(len(regexp_extract(x, '^-?0*([0-9]*)', 1)) + {_EXPONENT})"
-"""The SQL expression for the number of digits before the decimal point in `x`. `_SCALE` counts those after it."""
+"""The SQL expression for the number of digits before the decimal point in `x`. `_SCALE` counts the digits after the
+point.
+"""
 _DATE: Final = r"[0-9]{4}-[0-9]{2}-[0-9]{2}"
 _CLOCK: Final = r"[0-9]{2}:[0-9]{2}(:[0-9]{2}(\.[0-9]+)?)?"
 _TIME_FORMS: Final = {
@@ -62,8 +65,9 @@ def choose_number_type(types: set[str], path: FieldPath, counter: FieldCounter) 
 
 
 def infer_text_type(path: FieldPath, counter: FieldCounter, *, is_cell: bool) -> str:
-    """Returns the SQL type for a field of strings in a file. Only unambiguous forms count, so `NO` and `007` stay
-    text.
+    """Infers an SQL type, such as DATE or BIGINT, for a text field of a local file.
+
+    Only unambiguous values are converted, so `NO` and `007` stay text.
     """
     forms = _CELL_FORMS if is_cell else _TIME_FORMS
     cases = " ".join(f"when regexp_full_match(x, '{form}') then '{name}'" for name, form in forms.items())
@@ -123,8 +127,8 @@ def describe_misfit(type_: str) -> str | None:
 
 
 def cast_input(text: str, type_: str) -> str:
-    """Returns the SQL that prepares text for a cast. Times are upper-cased: RFC 3339 allows `t` and `z`, but DuckDB
-    does not.
+    """Returns an SQL expression that prepares the expression `text` for a cast to `type_`. Times are upper-cased: RFC
+    3339 allows `t` and `z`, but DuckDB does not.
     """
     return f"upper({text})" if type_ in ("TIMESTAMPTZ", "TIMETZ") else text
 

@@ -1,4 +1,4 @@
-"""Reads the committed records of a topic that a query needs. Records written after the query started are not read."""
+"""Reads those committed records of a topic that a query needs. Records written after the query started are not read."""
 
 from __future__ import annotations
 
@@ -17,14 +17,18 @@ from protocol.errors import DecodeError
 from protocol.ids import TopicPartition
 
 SAMPLE: Final = 20
-"""The minimum number of offsets read from each partition, so that the columns are known even if no record matches."""
+"""The minimum number of offsets read from each partition, so that a topic's columns are known even if no record matches
+the query.
+"""
 STALL_S: Final = 30.0
 
 
 class Ranges(NamedTuple):
     offsets: dict[TopicPartition, range]
     open_transactions: Offsets
-    """The first offset of an open transaction, for each partition in which reading has to stop early at that offset."""
+    """The partitions in which an open transaction makes reading stop early, each with that transaction's first
+    offset.
+    """
 
 
 def find_ranges(client: Client, topic: str, bounds: Bounds) -> Ranges:

@@ -1,7 +1,8 @@
-"""Collects which types occur in each field, from schemas and from JSON values. Pure.
+"""Collects which types occur in each field, from schemas and from JSON values. Does no I/O.
 
 A `Shape` records which types have been seen, but not how often. So for most records, one fast compiled check confirms
-that they add nothing new. Where several types occur in a field, `columns.py` counts them and chooses.
+that the record has no new field or type. Where several types occur in a field, `columns.py` counts the values of each
+type, and chooses one type.
 """
 
 from __future__ import annotations
@@ -27,12 +28,12 @@ DEPTH_MAX: Final = 16
 _RECURSION_DEPTH: Final = 8
 
 SMALL: Final = "INT8"
-"""The number type for integers that are small enough for a DOUBLE to hold exactly."""
+"""The label of the number type for integers that are small enough for a DOUBLE to hold exactly."""
 BIGINT: Final = "BIGINT"
 WIDE: Final = "DECIMAL(38,0)"
 DOUBLE: Final = "DOUBLE"
 HUGE: Final = "HUGE"
-"""The number type for values that may have more than 38 digits."""
+"""The label of the number type for values that may have more than 38 digits."""
 TEXT: Final = "VARCHAR"
 _INTEGERS: Final = {
     SMALL: Annotated[int, msgspec.Meta(ge=-(2**53), le=2**53)],
@@ -78,7 +79,7 @@ class Shape:
     element: Shape | None = None
     fields: dict[str, Shape] | None = None
     entry: Shape | None = None
-    """The shape of the values, if the field is a map."""
+    """If the field is a map, the types that occur in the map's values."""
     has_decimals: bool = False
     """Whether the field has decimals, which are stored as strings to keep all digits."""
     is_union: bool = False
@@ -100,8 +101,8 @@ class Shape:
     """Whether a JSON Schema has a default for the field. No reader applies such a default."""
 
     def get_field(self, name: str, usage: Usage, depth: int) -> Shape | None:
-        """Returns the shape of a nested field, adding the field if it is new. Returns None if there are too many
-        fields.
+        """Returns the shape of a nested field, adding the field if it is new. Returns None if the field is new, and the
+        object already has too many fields to track it.
         """
         if self.fields is None:
             self.fields = {}
@@ -149,7 +150,8 @@ def add_schema(
 ) -> bool:
     """Adds the types that a schema declares for a field to the field's `shape`.
 
-    Returns True if the schema leaves some types open. The caller must then also inspect the values to find them.
+    Returns True if the schema does not fix all types. The caller must then also inspect the values to find the
+    remaining types.
     """
     type_, kind = field_.type, field_.type.kind
     shape.has_unused_default |= field_.is_json and field_.reader.load_default is not None
@@ -278,7 +280,9 @@ def merge_into(shape: Shape, other: Shape) -> None:
 
 
 def compile_check(root: Shape) -> Callable[[bytes], object]:
-    """Returns a fast check that raises ValueError unless a JSON object has only fields and types known to `root`."""
+    """Returns a fast check that raises ValueError unless a JSON object has only fields and types that are already
+    recorded in `root`.
+    """
     return msgspec.json.Decoder(_struct_type(root.fields or {})).decode
 
 

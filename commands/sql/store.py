@@ -21,9 +21,10 @@ from commands.sql.syntax import quote
 CHUNK_ROWS: Final = 120_000
 CHUNK_BYTES_MAX: Final = 16 << 20
 _CHUNKS_IN_MEMORY: Final = 64
-"""The memory limit is divided by this number to get the maximum size of a chunk of rows.
+"""DuckDB's memory limit is divided by this number to get the maximum size of a chunk. A chunk is the set of loaded rows
+that go into one temporary Parquet file.
 
-Chunks must be small, because each thread of a query holds several copies of one.
+Chunks must be small, because each thread of a query holds several copies of a chunk.
 """
 _TEXT: Final = "coalesce(try(decode({0})), {0}::text)"
 _INTEGERS: Final = {
@@ -40,7 +41,7 @@ _STORED: Final = {
     "_headers": "decode(_headers)::json",
     "resolved": "decode(resolved)",
 }
-"""The SQL expression that computes each stored column from the loaded integers and bytes."""
+"""The SQL expression that computes each stored column from a record's raw integers and bytes, by column name."""
 FIELDS: Final = "if(is_object, coalesce(resolved, _value), null)"
 """The SQL expression for the JSON object from which a row's field columns are extracted."""
 
@@ -63,8 +64,8 @@ class RowStore:
         self._chunk: dict[str, list[Any]] = {name: [] for name in (*columns, "is_object", "resolved")}
 
     def add(self, columns: dict[str, list[Any]]) -> None:
-        """Adds rows, given as a list of values for each column. They stay in memory until a chunk is full, or until
-        `flush`.
+        """Adds rows, given as a list of values for each column. The rows stay in memory until there are enough for a
+        Parquet file, or until `flush`.
         """
         count = len(columns["_value"])
         size = sum(sum(map(len, filter(None, items))) for name, items in columns.items() if name not in _INTEGERS)
@@ -79,7 +80,9 @@ class RowStore:
         self._bytes += size + count
 
     def flush(self) -> str:
-        """Writes the rows that were added. Returns the SQL for a table of all rows."""
+        """Writes the rows that are still in memory to a Parquet file. Returns an SQL table expression that reads all
+        stored rows.
+        """
         if self._bytes or not self._files:
             self._write_chunk()
         return f"read_parquet([{', '.join(self._files)}], hive_partitioning = false)"

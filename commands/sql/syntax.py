@@ -1,6 +1,7 @@
 """Finds in DuckDB's syntax tree which tables and records a query needs.
 
-The findings only narrow the read. DuckDB still applies the whole query, so a doubtful condition is simply not used.
+The results serve only to read fewer records. DuckDB still applies the whole query, so this module can safely ignore a
+condition that it does not fully understand.
 """
 
 from __future__ import annotations
@@ -21,7 +22,10 @@ Node: TypeAlias = dict[str, Any]
 _NO_LIMIT: Final = 2**62
 _DASHED_TABLE: Final = re.compile(r"\b(?:from|join|describe|summarize)\s+(?:latest\.)?([\w.]+-[\w.-]+)", re.IGNORECASE)
 _SIDES: Final = {"COMPARE_EQUAL": (True, True), "COMPARE_GREATERTHAN": (True, False), "COMPARE_LESSTHAN": (False, True)}
-"""For each comparison operator, which bounds `column OPERATOR constant` sets, as (sets lower, sets upper)."""
+"""For each comparison operator, the bounds that `column OPERATOR constant` puts on the column.
+
+Each value is a pair of flags: (sets a lower bound, sets an upper bound).
+"""
 
 
 @dataclass
@@ -85,15 +89,17 @@ class Query:
 
     @staticmethod
     def find_argument_names(call: Node) -> Iterator[str]:
-        """Yields the names of arguments, which are written as `name := value` or as `name = value`."""
+        """Yields the names of a function call's named arguments, which are written as `name := value` or as
+        `name = value`.
+        """
         for each in call["arguments"]:
             yield (each["name"] or each["expression"].get("left", {}).get("column_names", [""])[0]).lower()
 
     def find_bounds(self, table: Node) -> Bounds:
         """Returns the bounds on partition, offset and time that the query's WHERE clause sets for a table.
 
-        A condition is used only if it compares with a constant, is joined to the others by AND, and belongs to a SELECT
-        that reads no other table.
+        A condition is used only if it compares with a constant, is joined to the other conditions by AND, and belongs
+        to a SELECT that reads no other table.
         """
         bounds = Bounds()
         select = next((each for each in self.nodes if each.get("from_table") is table), {})
@@ -124,7 +130,7 @@ class Query:
         )
 
     def has_enough_rows(self) -> bool:
-        """Tells whether the records that are loaded so far fill a plain LIMIT."""
+        """Whether the records loaded so far are enough for the query to return as many rows as its LIMIT allows."""
         select = self._root
         limit = self._evaluate(list(filter(None, [select["modifiers"][0].get("limit")])), "({})::bigint")
         with_column = {**select, "select_list": [*select["select_list"], *self._parse("select _value")["select_list"]]}
@@ -140,8 +146,8 @@ class Query:
         return int(self._db.execute("select count(*) from query(?)", [text]).fetchall()[0][0])
 
     def _evaluate(self, expressions: list[Node], cast: str) -> list[int]:
-        """Evaluates constant expressions to integers, using the SQL template `cast`. The list is empty if one is not
-        constant.
+        """Evaluates constant expressions to integers, using the SQL template `cast`. The list is empty if any
+        expression is not constant.
         """
         if any(each.get("class") == "SUBQUERY" or each.get("function_name") == "random" for each in walk(expressions)):
             return []

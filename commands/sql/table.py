@@ -1,4 +1,6 @@
-"""Loads JSON values, and defines a view with a typed column for each field. `topics.py` and `files.py` feed it."""
+"""Loads JSON values, and defines a view with a typed column for each field. `topics.py` and `files.py` supply the
+values.
+"""
 
 from __future__ import annotations
 
@@ -47,14 +49,19 @@ class Table:
         self._source = ""
 
     def all_fit(self, values: list[Data]) -> bool:
-        """Whether all values are JSON objects with only known fields and types, so that none needs inspecting."""
+        """Whether all values are JSON objects whose fields and types this table has already seen.
+
+        If so, the caller need not pass them to `inspect`.
+        """
         try:
             return all(map(self._check, values))  # type: ignore[arg-type]  # None raises TypeError.
         except (ValueError, TypeError, RecursionError):
             return False
 
     def inspect(self, value: Data) -> bool:
-        """Adds the types of a value to the shape. Returns whether it is a JSON object."""
+        """Records the fields and types of one JSON value in the table's `shape`. Returns whether the value is a JSON
+        object.
+        """
         if value is None:
             return False
         try:
@@ -89,7 +96,9 @@ class Table:
         return select, source
 
     def describe_problems(self) -> Iterator[str]:
-        """Yields a warning for each way in which the published columns differ from the values."""
+        """Yields the warnings about this table, such as for a column whose SQL type cannot represent all loaded
+        values.
+        """
         yield from self._warnings
         for name in ("_key", "_value"):
             if name in self._meta and name in self._context.usage.sorted:
@@ -98,7 +107,7 @@ class Table:
                     yield f"{name} has numbers as text, which sort as text. Cast it, as in {name}::DOUBLE"
 
     def list_names(self) -> Iterator[str]:
-        """Yields the names of all columns and nested fields, also of those that the query does not use."""
+        """Yields the names of all columns and nested fields, including those that the query does not use."""
         yield from META if self._meta else ()
         for shape in self.shape.walk():
             yield from shape.fields or ()

@@ -46,7 +46,7 @@ class TopicTable(Table):
         self._versions_error: ClientError | None = None
         self._has_decoded_keys = False
         self._source = ""
-        """The SQL of the stored rows, once they are published."""
+        """The SQL that follows FROM to read the topic's loaded rows. Empty until the table's view has been created."""
         self._partitions: set[int] = set()
         self.count = 0
 
@@ -135,7 +135,7 @@ class TopicTable(Table):
         """Decodes a record's value.
 
         Returns three things: the value as text, whether it is a JSON object, and the value converted to the newest
-        schema version. The last is None if the conversion changes nothing.
+        schema version. The third item is None if the conversion changes nothing.
         """
         decoded = self._decode(value, headers, "value")
         if decoded is None:
@@ -182,7 +182,9 @@ class TopicTable(Table):
 
 
 def _headers_json(headers: Headers) -> bytes | None:
-    """Returns record headers as a JSON object, in which a name may repeat, or None if there are no headers."""
+    """Returns record headers as a JSON object, or None if there are no headers. A name may occur several times in the
+    object.
+    """
     pairs = (
         f"{json.dumps(name)}:{json.dumps(None if value is None else value.decode(errors='backslashreplace'))}"
         for name, value in headers

@@ -1,4 +1,5 @@
-"""Decides how the values of an Avro union are presented to a query: as columns, a struct, a scalar or JSON. Pure.
+"""Decides, without I/O, how the values of an Avro union are presented to a query: as columns, a struct, a scalar or
+JSON.
 
 The layout depends on how the query uses the union:
 

@@ -1,4 +1,4 @@
-"""Finds in DuckDB's syntax tree how a query uses the names of columns and fields. Pure.
+"""Finds in DuckDB's syntax tree how a query uses the names of columns and fields. Does no I/O.
 
 Names are recorded in lower case, without the table or struct that they belong to. So a field may count as used only
 because another field has the same name.
@@ -48,7 +48,7 @@ class Usage:
     """
 
     def uses(self, path: Sequence[str]) -> bool:
-        """Tells whether the result may depend on a field such as `("customer", "city")`."""
+        """Whether the query's result may depend on the field at `path`, such as `("customer", "city")`."""
         names = [each.lower() for each in path]
         end = next((at for at, name in enumerate(names, 1) if name in self.whole), None)
         return self.has_all or self.spells_out(names[:end])
@@ -83,7 +83,9 @@ class FieldUsage(NamedTuple):
 
     @property
     def is_json(self) -> bool:
-        """Whether the query needs the field as JSON. A cast counts too, because the text of a struct is not JSON."""
+        """Whether the query needs the field as JSON. This is also true if the query casts the field, because casting a
+        struct to text would not give JSON.
+        """
         is_cast = any(each.is_cast and not each.steps for each in self.accesses)
         return is_cast or not self.query.has_typed_unions or any(each.is_json for each in self.accesses)
 
@@ -153,7 +155,7 @@ def _find_sorted(node: Node) -> Iterator[Node]:
 def _find_sources(expression: Node, aliases: dict[str, list[Node]]) -> Iterator[str]:
     """Yields the names of the columns whose values an expression may return unchanged, such as `a` for `first(a)`.
 
-    Aliases are followed. Each is removed from `aliases` when it is used, which prevents endless recursion.
+    Aliases are followed. Each alias is removed from `aliases` when it is used, which prevents endless recursion.
     """
     kind = expression["class"]
     if kind == "STAR":

@@ -36,7 +36,8 @@ class SchemaVersions:
         """The cached type histories, by subject and Protobuf message, and then by version number."""
 
     def find_history(self, schema_id: SchemaId, message: str | None) -> History:
-        """Returns a schema's type, linked to its types in the newer versions of the subject. Raises ClientError.
+        """Returns a schema's type, linked to its types in the newer versions of the subject. Raises ClientError if a
+        registry request fails.
 
         Incompatible versions are skipped. For example, if version 2 is incompatible with version 1, version 3 is
         compared with version 1 next.

@@ -15,9 +15,10 @@ from common.interrupts import cleanup_on_interrupt
 
 @contextmanager
 def pressed_keys() -> Iterator[Callable[[float], str]]:
-    """Yields a function that waits up to the given seconds for a key, and returns it or an empty string.
+    """Yields a function that waits for a key press, for at most the number of seconds in its argument.
 
-    If standard input is not a terminal, it only waits.
+    The function returns the key, or an empty string on a timeout. If standard input is not a terminal, the function
+    just sleeps.
     """
     if not sys.stdin.isatty():
         yield _sleep
@@ -32,7 +33,7 @@ def pressed_keys() -> Iterator[Callable[[float], str]]:
 
 @contextmanager
 def preserve_terminal_mode(terminal: int) -> Iterator[None]:
-    """Restores the terminal's mode on exit."""
+    """Saves the terminal's mode, such as whether it echoes input, and restores that mode when the block ends."""
     import termios
 
     restore = partial(termios.tcsetattr, terminal, termios.TCSADRAIN, termios.tcgetattr(terminal))

@@ -16,7 +16,10 @@ def is_watched() -> bool:
 
 @contextmanager
 def progress(what: str, total: float | None) -> Iterator[Callable[[float], None]]:
-    """Yields a function that takes the amount done so far. `total` is None if unknown."""
+    """Shows a progress bar labelled `what` during the block. Yields a function to call with the amount done so far.
+
+    `total` is the full amount, or None if it is unknown.
+    """
     if not is_watched():
         yield lambda done: None
         return
@@ -31,7 +34,7 @@ def progress(what: str, total: float | None) -> Iterator[Callable[[float], None]
 
 @contextmanager
 def byte_progress(what: str, total: int) -> Iterator[Callable[[int], None]]:
-    """Shows a progress bar with bytes, rate and remaining time. Yields a function that adds a number of finished
+    """Shows a progress bar with bytes, rate and remaining time. Yields a function that advances the bar by a number of
     bytes.
     """
     if not is_watched():

@@ -16,7 +16,10 @@ class NotConfirmedError(ClientError):
 
 
 def confirm(question: str, is_agreed: bool) -> None:
-    """Asks on the terminal, unless `--yes` was given. Raises NotConfirmedError on a refusal or without a terminal."""
+    """Asks the user to confirm `question` on the terminal, unless `is_agreed` (--yes) is set.
+
+    Raises NotConfirmedError if the user declines, or if there is no terminal.
+    """
     if is_agreed:
         return
     if (saved := saved_connection()) is not None:
@@ -29,7 +32,7 @@ def confirm(question: str, is_agreed: bool) -> None:
 
 
 def describe_names(names: Sequence[str], kind: str) -> str:
-    """Returns names for a prompt: `topic a`, or `7 topics (a, b, c, d, e and 2 more)`."""
+    """Formats a list of names for a confirmation prompt: `topic a`, or `7 topics (a, b, c, d, e and 2 more)`."""
     if len(names) == 1:
         return f"{kind} {names[0]}"
     return f"{len(names)} {kind}s ({some_of(names)})"

@@ -26,7 +26,7 @@ class OutputMode(Enum):
 
 
 class Template(NamedTuple):
-    """A line for each row, in which {key} stands for a value."""
+    """The user's output format for one row, in which `{key}` stands for the row's value for that key."""
 
     text: str
 
@@ -54,12 +54,15 @@ class Column(NamedTuple):
 
     key: str
     heading: str = ""
-    """The header, if it differs from the key."""
+    """The column's heading. If it is empty, the heading is derived from the column's key."""
     is_number: bool = False
     text: Callable[[object], str] = cell_text
-    """Formats a value for a table, while JSON keeps the raw value (`common/quantities.py`)."""
+    """The function that formats a value for a table, such as one from `common/quantities.py`.
+
+    JSON output keeps the raw value.
+    """
     of_row: Callable[[Row], str] | None = None
-    """Formats a cell that depends on other values of its row."""
+    """A function that formats the cell from the whole row, for a cell that depends on other values in its row."""
 
     def title(self) -> str:
         return self.heading or self.key.replace("_", " ")
@@ -72,7 +75,7 @@ class Column(NamedTuple):
 
 
 def output_mode(wanted: str | None) -> OutputMode:
-    """Returns the requested mode, or else the one that suits standard output."""
+    """Returns the output mode named by `wanted`. The default is a table on a terminal, and JSON otherwise."""
     if wanted is not None:
         return OutputMode(wanted)
     return OutputMode.TABLE if sys.stdout.isatty() else OutputMode.JSON
@@ -90,9 +93,9 @@ def show(rows: Iterable[Row], columns: Sequence[Column], form: OutputFormat) -> 
 
 
 def note(text: str, form: OutputFormat) -> None:
-    """Prints a sentence that explains the rows, or their absence.
+    """Prints a sentence that explains a command's output rows, or why there are none.
 
-    It goes to standard output after a table, and to standard error in the other output modes.
+    The sentence goes to standard output if the rows are shown as a table, and otherwise to standard error.
     """
     sys.stdout.flush()
     print(escape(text), file=sys.stdout if form is OutputMode.TABLE else sys.stderr)
@@ -111,7 +114,8 @@ def show_details(
     """Prints objects that contain lists of rows, such as a topic with its partitions.
 
     JSON has one line per object, including its lists. A terminal shows the `facts` columns as one name and value per
-    line, followed by a table for each non-empty list. `lists` has the columns of each list by its key.
+    line, followed by a table for each non-empty list. `lists` maps the key of each list in an object to the columns of
+    that list's table.
     """
     if form is not OutputMode.TABLE:
         _print_lines(things, form)

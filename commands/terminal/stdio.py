@@ -8,9 +8,9 @@ import sys
 
 
 def prepare() -> None:
-    """Prepares the standard streams.
+    """Prepares standard input, output and error at the start of a command.
 
-    Closed ones behave as empty. Text is encoded as Java prints it, regardless of the locale.
+    A closed input or output is replaced by /dev/null. Output is encoded as UTF-8, regardless of the locale.
     """
     if sys.stdin is None:
         sys.stdin = open(os.devnull)  # noqa: SIM115

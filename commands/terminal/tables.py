@@ -57,7 +57,7 @@ class Printer:
         sys.stdout.writelines(line for row in rows for line in self._lines(row, shapes))
 
     def _draw_head(self, columns: tuple[Column, ...], widest: tuple[int, ...]) -> tuple[str, list[int]]:
-        """Returns the lines above the rows, and the widths of the columns."""
+        """Returns the table's header as text, and the widths of the columns."""
         table = Table(box=SIMPLE_HEAD, pad_edge=False, show_edge=False)
         for column in columns:
             table.add_column(column.title(), justify="right" if column.is_number else "left", overflow="fold")

@@ -80,7 +80,9 @@ def _check(client: Client, options: argparse.Namespace) -> _Verdict:
 
 
 def _wait(client: Client, options: argparse.Namespace) -> _Verdict:
-    """Repeats the check until it passes or the time is up, and returns the last verdict."""
+    """Repeatedly checks whether the nodes can stop, until they can or --timeout expires. Returns the last check's
+    result.
+    """
     deadline = None if options.timeout is None else time.monotonic() + options.timeout
     reported = ""
     while True:

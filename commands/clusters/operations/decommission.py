@@ -1,7 +1,9 @@
-"""`barnabas cluster decommission`: empties brokers or one log directory, and removes the votes of controllers.
+"""`barnabas cluster decommission`: moves all replicas off brokers or off one log directory, and removes controllers
+from the quorum's voters.
 
 The directories are cordoned first (KIP-1066), so that no new replicas are placed on them. At the end, the command runs
-the check of `can-stop`. It reports that a node can stop only if the node has no replicas and is not a voter.
+the same check as `barnabas cluster can-stop`. It reports that a node can stop only if the node has no replicas and is
+not a voter.
 """
 
 from __future__ import annotations
@@ -95,7 +97,7 @@ class _Decommission:
     def _verify(self, votes: VoteRemoval) -> list[int]:
         """Checks once more that the decommissioned nodes have no replicas, and raises ClientError if they do.
 
-        Stopping these nodes may take other nodes down too. Returns the ids of those other nodes.
+        Returns the ids of any additional nodes that would go down when the decommissioned nodes are stopped.
         """
         nodes = set(self._nodes)
         state = retry(self._client, lambda: observe_for_stop(self._client, nodes))

@@ -1,4 +1,6 @@
-"""`barnabas cluster differences`: prints the records in which a partition's replicas differ, one row per version."""
+"""`barnabas cluster differences`: prints the records in which a partition's replicas differ, with one row for each
+variant of a record.
+"""
 
 from __future__ import annotations
 
@@ -71,7 +73,8 @@ def run(options: argparse.Namespace) -> int:
 
 
 def select_reports(client: Client, reported: ReportedDifferences, names: Sequence[str]) -> Reports:
-    """Returns the reported replica differences of the named partitions, or of all if `names` is empty.
+    """Selects the brokers' reports of differences between replicas, for the partitions in `names`, or for all
+    partitions if `names` is empty.
 
     Warns about brokers that did not respond, or that cannot compare replicas.
     """

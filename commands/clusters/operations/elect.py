@@ -54,7 +54,7 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _leaderless(client: Client, options: argparse.Namespace) -> dict[TopicPartition, Partition]:
-    """Returns the partitions from the command line that have no leader.
+    """Returns the leaderless partitions among those given on the command line.
 
     If there are any, the user is first asked to confirm an unclean election, which can lose records.
     """
@@ -72,7 +72,10 @@ def _leaderless(client: Client, options: argparse.Namespace) -> dict[TopicPartit
 
 
 def _new_leaders(client: Client, partitions: Collection[TopicPartition]) -> dict[TopicPartition, int]:
-    """Returns the leaders of the partitions. Raises UnreachableError while the broker's metadata is stale."""
+    """Returns the leader of each partition after an election.
+
+    Raises UnreachableError if the broker's metadata does not show a leader for every partition yet.
+    """
     there = leaders(client, {each.topic for each in partitions})
     found = {each: leader for each in partitions if (leader := there.get(each)) is not None}
     if len(found) < len(partitions):

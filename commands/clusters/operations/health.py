@@ -100,7 +100,7 @@ def health(client: Client) -> Row:
 
 
 def _cluster_files(client: Client, brokers: Collection[int]) -> list[ApplyStatus]:
-    """Asks each broker whether its cluster file is applied. If `brokers` is empty, asks at the bootstrap address."""
+    """Asks each broker whether its cluster file is applied. If `brokers` is empty, asks the bootstrap server."""
 
     def describe(broker: int) -> ApplyStatus | None:
         with client.timeout(BROKER_TIMEOUT_S), suppress(UnreachableError):  # The other checks report that.
@@ -113,7 +113,7 @@ def _cluster_files(client: Client, brokers: Collection[int]) -> list[ApplyStatus
 def _await_cluster_files(client: Client, unreachable: Set[int]) -> list[ApplyStatus]:
     """Waits until a new cluster has applied its cluster file, or the API timeout passes. Returns the brokers' statuses.
 
-    Scripts use `cluster health` to wait for a new cluster, and need its topics to exist.
+    Scripts use `cluster health` to wait for a new cluster, and those scripts need the declared topics to exist.
     """
     client.warn(f"the cluster file is not applied yet; waiting for up to {client.api_timeout_s:g} s")
     deadline_s = time.monotonic() + client.api_timeout_s
@@ -128,8 +128,8 @@ def _directories(client: Client, nodes: Collection[int]) -> tuple[list[Directory
     """Asks the brokers for their log directories. Returns the directories, and an error by broker id for each broker
     that did not respond.
 
-    The errors reveal a hanging broker. The metadata does not, because the broker stays in the ISR until its session
-    expires.
+    The errors reveal a hanging broker. The cluster metadata does not reveal it, because a hanging broker stays in the
+    ISR until its session expires.
     """
     with client.timeout(BROKER_TIMEOUT_S):
         found, failures = describe_log_dirs(client, nodes)
@@ -154,7 +154,9 @@ def _count_under_min_isr(client: Client, topics: Collection[Topic]) -> int | Non
 
 
 def _count_unusable(client: Client, topics: Collection[Topic], unreachable: Set[int]) -> int:
-    """Counts the partitions whose leaders cannot open their logs, which the metadata does not show."""
+    """Counts the partitions whose leader cannot open the partition's log. The cluster metadata does not show this
+    failure.
+    """
     led: defaultdict[int, list[TopicPartition]] = defaultdict(list)
     for topic in topics:
         for each in topic.partitions:

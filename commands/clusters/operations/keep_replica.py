@@ -1,7 +1,8 @@
-"""`barnabas cluster keep-replica`: resolves replicas whose records differ, by keeping one and copying it to the others.
+"""`barnabas cluster keep-replica`: repairs a partition whose replicas hold different records, by keeping one replica
+and copying it to the other brokers.
 
-`admin/replica_sides.py` plans each partition from the brokers' current reports, so running the command again resumes an
-interrupted repair. `replica_copies.py` carries the plans out.
+`admin/replica_sides.py` plans each partition's repair from the brokers' current reports, so running the command again
+resumes an interrupted repair. `replica_copies.py` carries the plans out.
 """
 
 from __future__ import annotations
@@ -127,9 +128,9 @@ class _Planner:
         self._chosen = chosen
         self._moving = reassignments(client)
         self._needed = Counter[tuple[int, str]]()
-        """The bytes of disk space that the planned copies need, by (broker, log directory).
+        """The bytes of disk space that the planned copies of replicas need, by (broker, log directory).
 
-        A copy frees no space, because the old log is kept.
+        A copy frees no space, because the broker keeps its old log beside the copy.
         """
 
     def plan(self, name: TopicPartition, reports: Sequence[ReplicaDifference]) -> PartitionWork:
@@ -166,10 +167,11 @@ class _Planner:
         return PartitionWork(name, topic_id, partition, plan, source, stores_choices, self._discards, discarded)
 
     def _must_discard(self, broker: int, reply: RecopyReply, size: int) -> bool:
-        """Whether the broker must delete its old log to make room for a copy of `size` bytes.
+        """Whether the broker must delete its old log of the partition, to make room for copying `size` bytes from the
+        chosen replica.
 
-        Deleting the log requires --discard, and a broker release that supports it. Raises CannotKeepError if there is
-        no room and either is missing.
+        Deleting the log requires --discard, and a broker release that supports this option. Raises CannotKeepError if
+        the log would have to be deleted, but one of these conditions is not met.
         """
         if reply.usable_bytes is None or size <= reply.usable_bytes:
             return False
@@ -211,8 +213,8 @@ def _wait_until_equal(client: Client, resolved: Mapping[TopicPartition, int], at
     Each partition whose replicas still differ is added to `attempts` as a failure.
 
     `resolved` maps each partition to the offset at which its replicas differed before the repair. Brokers may keep
-    reporting that offset for a while. A report for a later offset may be stale too, so the brokers get time to check it
-    again.
+    reporting that offset for a while. A report for a later offset may be stale too, so the brokers get time to compare
+    the replicas again.
     """
     rows: list[ReplicaDifference] = []
     changed_s, line_due_s = 0.0, time.monotonic() + LINE_INTERVAL_S

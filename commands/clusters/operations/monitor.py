@@ -25,8 +25,8 @@ FIRST_POLL_S: Final = 0.05
 REPORT_S: Final = 60.0
 BROKER_TIMEOUT_S: Final = 5.0
 FULL_DISK_S: Final = 30.0
-"""How long a move may be stalled by a full disk before the command fails. Retention or deleted replicas may free
-space.
+"""How long a replica move may be stalled by a full disk before the command fails. Retention or deleted replicas may
+free space.
 """
 
 

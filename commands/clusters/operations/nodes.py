@@ -9,8 +9,8 @@ from client.errors import ClientError
 
 
 def known_brokers(client: Client, wanted: Collection[int]) -> list[int]:
-    """Returns the wanted broker ids, or all running ones if none are given. Raises ClientError if one is down or
-    unknown.
+    """Returns the wanted broker ids, or all running ones if none are given. Raises ClientError if a wanted broker is
+    down or unknown.
     """
     there = sorted(client.retry(client.view).nodes)
     for broker in wanted:

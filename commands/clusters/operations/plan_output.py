@@ -38,8 +38,8 @@ def move_row(partition: TopicPartition, move: Move) -> Row:
 
 
 def show_plan(client: Client, layout: Layout, moves: Moves, options: argparse.Namespace) -> None:
-    """Prints a plan's moves, and the load of each broker before and after. Log directories are shown if a broker has
-    several.
+    """Prints a plan's moves, and the load of each broker before and after the moves. Log directories are shown if a
+    broker has several.
     """
     form = output_format(options)
     has_directories = any(len(each.directories) > 1 for each in layout.brokers.values())

@@ -106,9 +106,9 @@ def _begin(client: Client, options: argparse.Namespace) -> int:
 def _warn_of_held_up_writes(client: Client, moves: Moves) -> None:
     """Warns about topics that will reject acks=all writes until their new replicas have caught up.
 
-    A partition needs min.insync.replicas replicas in sync, but never more than it has. Adding replicas raises that
-    requirement immediately, before the new replicas are in sync. For example, a topic with min.insync.replicas=2 that
-    grows from one replica to three rejects writes until a second replica has caught up.
+    Such writes need min.insync.replicas replicas in sync, or all replicas if the partition has fewer than that. Adding
+    replicas raises that requirement immediately, before the new replicas are in sync. For example, a topic with
+    min.insync.replicas=2 that grows from one replica to three rejects writes until a second replica has caught up.
     """
     needed: dict[str, int] = {}
     with suppress(RefusedError):  # A reassignment does not require the DescribeConfigs permission.

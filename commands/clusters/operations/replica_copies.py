@@ -1,8 +1,8 @@
 """Carries out the plan of `barnabas cluster keep-replica` for one partition.
 
-1. The chosen replica becomes the leader. All brokers are told of the choice, because it affects the backup.
+1. The chosen replica becomes the leader. All brokers are told, because the choice affects the backup.
 2. The leader saves any records that tiered storage lacks, because local retention resumes after the repair.
-3. The other replicas copy the leader's log, and keep their old logs beside it (`broker/repair/recopy.py`).
+3. The other replicas copy the leader's log, and keep their old logs beside the copy (`broker/repair/recopy.py`).
 4. Replicas without room for both logs are removed from the partition, and added again.
 """
 
@@ -51,7 +51,7 @@ class PartitionWork(NamedTuple):
     plan: KeepPlan
     source: RecopyReply
     stores_choices: dict[int, bool]
-    """Whether each running broker supports storing which replica was chosen, by broker id."""
+    """Whether each running broker supports storing which replica the user chose to keep, by broker id."""
     may_discard: bool
     discarded: list[int]
     """The brokers that must delete their old log before copying, because they have no room for both logs."""
@@ -92,7 +92,8 @@ def build_call(topic_id: Uuid, partition: Partition, offset: int) -> RecopyLog:
 
 
 def keep_side(client: Client, work: PartitionWork) -> Iterator[Row]:
-    """Makes the differing replicas of a partition copy the chosen one, and yields a result row for each broker.
+    """Makes the differing replicas of a partition copy the replica that the user chose to keep, and yields a result row
+    for each broker.
 
     After a failure, the chosen replica stays the preferred leader, so that consumers keep reading from it.
     """
@@ -203,10 +204,10 @@ def _elect_source(client: Client, work: PartitionWork) -> Partition:
 
 
 def _announce_choice(client: Client, work: PartitionWork) -> RecopyLog:
-    """Elects the replica that the user chose to keep as leader, and tells all brokers of the choice.
+    """Elects the chosen replica as the partition's leader, and tells all brokers that the user has chosen to keep it.
 
-    Brokers without a replica are told too. Otherwise they could report the backup as ok before it has the chosen
-    replica's records.
+    Brokers without a replica are told too. Otherwise they could report the backup as ok before the backup has the
+    chosen replica's records.
 
     Returns the RecopyLog request to use in the new leader epoch.
     """

@@ -1,4 +1,4 @@
-"""`barnabas cluster scrub`: lets the brokers read all their segments now, repair damage, and compare the replicas."""
+"""`barnabas cluster scrub`: makes the brokers read all their segments now, repair damage, and compare the replicas."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ _COLUMNS: Final = (
 
 
 class _Pass:
-    """Starts and tracks one broker's scrub of its segments."""
+    """Starts and tracks one broker's scrub, which reads all of the broker's segments to find corruption."""
 
     def __init__(self, client: Client, broker: int) -> None:
         self._client = client

@@ -93,7 +93,7 @@ def _explain(
 
 
 def _highest(features: Mapping[str, Feature]) -> dict[str, int]:
-    """Returns the highest supported level of each feature that can be raised, by feature name.
+    """Returns the highest supported level of each feature whose level can be raised, by feature name.
 
     metadata.version comes first, because other features depend on it. kraft.version is left out: it changes how the
     quorum stores its voters, so the user must name it explicitly.
@@ -117,7 +117,9 @@ def _parse_levels(texts: Iterable[str], features: Mapping[str, Feature]) -> dict
 
 
 def _level(name: str, text: str) -> int:
-    """Parses a level: a number, or for metadata.version a release such as 4.4 or 4.4-IV2."""
+    """Parses a feature level. The text is a number. For metadata.version, it may also be a release, such as 4.4 or
+    4.4-IV2.
+    """
     if text.isascii() and text.isdecimal():
         return int(text)
     if name == METADATA_VERSION:

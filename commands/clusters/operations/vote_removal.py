@@ -1,4 +1,4 @@
-"""Removes controllers that are being decommissioned from the voters of the quorum."""
+"""Takes the controllers that are being decommissioned out of the quorum's voters."""
 
 from __future__ import annotations
 
@@ -82,6 +82,8 @@ class VoteRemoval:
         self.note_voters(watch_for_rejoining(self._client, self._watched))
 
     def note_voters(self, voters: Collection[int]) -> None:
-        """Records that these decommissioned nodes have rejoined the quorum, and so no longer count as removed."""
+        """Records that the decommissioned nodes in `voters` have rejoined the quorum, and so no longer count as
+        removed.
+        """
         self.rejoining |= set(voters) - self.kept
         self.removed -= self.rejoining

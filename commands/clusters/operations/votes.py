@@ -48,7 +48,7 @@ def client_of_quorum(options: argparse.Namespace) -> Client:
     """Returns a client for changing the quorum's voters.
 
     The client normally connects to the brokers. If the user gives a node's server.properties and no bootstrap servers,
-    it connects to the controllers named in that file.
+    the client instead connects to the controllers named in that file.
     """
     if target_of(options).servers is None and options.command_config is not None:
         node = node_file(options.command_config)
@@ -61,7 +61,8 @@ def client_of_quorum(options: argparse.Namespace) -> Client:
 def watch_for_rejoining(client: Client, nodes: Set[int]) -> set[int]:
     """Watches the quorum for a few seconds, and returns which of the removed `nodes` have become voters again.
 
-    Reading their auto-join setting would not work, because brokers do not report a dedicated controller's settings.
+    Predicting this from the nodes' auto-join setting would not work, because brokers do not report a dedicated
+    controller's settings.
     """
     rejoined: set[int] = set()
     deadline_s = time.monotonic() + REJOIN_S

@@ -43,7 +43,7 @@ class _ClientFolder(NamedTuple):
     client_path: Path
     """The folder's path as the application sees it, after it is copied or mounted as the manual describes.
 
-    It is written into the settings of libraries that need the CA as a file path.
+    This path is written into the settings of libraries that need the CA as a file path.
     """
     access: ClusterAccess
     file_mode: int = PRIVATE
@@ -117,7 +117,11 @@ def _read_password(file: Path) -> str:
 
 
 def _write_client(folder: _ClientFolder, user: str, password: str) -> None:
-    """Writes a user's client settings twice: in a subfolder as `barnabas client` does, and in the layout of 0.4.0."""
+    """Writes a user's client settings in two layouts.
+
+    One is a subfolder with the files that `barnabas client` writes. The other is the files that release 0.4.0 wrote,
+    such as USER.properties.
+    """
     ca_file = folder.client_path / user / CA_FILE
     first = build_client_files(folder.access, user, password, ca_file, version=1)
     inherited_login = {"basic.auth.credentials.source": "SASL_INHERIT", "basic.auth.user.info": None}

@@ -18,7 +18,9 @@ from commands.setup.plan import SetupError, say
 from protocol.extensions.forecast_status import EXPIRES_SOON_MS
 
 _SCRIPT_CA_NAME: Final = "Our own authority"
-"""The common name of the CAs that ops/certificates.sh creates. Their key files do not include the certificate."""
+"""The common name of the CAs that ops/certificates.sh creates. The key file of such a CA does not include the
+certificate.
+"""
 
 
 def write_stores(folder: Path, key_file: Path, hosts_by_name: Mapping[str, Sequence[str]]) -> None:
@@ -41,7 +43,9 @@ def write_stores(folder: Path, key_file: Path, hosts_by_name: Mapping[str, Seque
 
 
 def _renew(store: Path, ca: x509.Certificate, key_file: Path) -> None:
-    """Reissues a key store whose certificate would expire before its CA, so that nobody has to remember to renew it."""
+    """Reissues a key store whose certificate would expire before the CA's certificate does, so that nobody has to
+    remember to renew the key store.
+    """
     certificate = _read_certificate(store)
     expiry = certificate.not_valid_after_utc
     if expiry >= ca.not_valid_after_utc:

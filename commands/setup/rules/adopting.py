@@ -1,4 +1,4 @@
-"""Decides whether `init --adopt` may take over an existing node's data folder, and whether it can be copied."""
+"""Decides whether `init --adopt` may take over an existing node's data folder, and whether the folder can be copied."""
 
 from __future__ import annotations
 
@@ -25,7 +25,10 @@ class CopyTarget(NamedTuple):
     free_bytes: int
     is_inside_source: bool = False
     is_occupied: bool = False
-    """Whether the folder has contents, or is a mount point or a link, so that a rename cannot replace it."""
+    """Whether the folder to which `init --adopt` copies the data cannot be replaced by a rename.
+
+    That is the case if the folder has contents, or is a mount point or a link.
+    """
 
 
 def check_whole_cluster(source: Path, node_id: int, cluster: SourceCluster) -> None:

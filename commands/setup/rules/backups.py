@@ -1,8 +1,9 @@
-"""Decides which backup is the current one, if the keys and files of a host name several.
+"""Decides which backup is the current one, when a host's cluster keys and configuration files refer to different
+backups.
 
-A backup's URL and secret are always taken from the same cluster key. The backup that the running nodes use wins.
-Failing that, the "backup has moved" markers in the stores decide. The keys' revisions count last, because they depend
-on the hosts' clocks.
+A backup's URL and secret are always taken from the same cluster key. The backup that the running nodes use wins. If
+that does not settle it, the "backup has moved" markers in the stores decide. The keys' revision numbers are the last
+resort, because they depend on the hosts' clocks.
 """
 
 from __future__ import annotations
@@ -22,7 +23,8 @@ URL_KEY: Final = "barnabas.backup.url"
 class StoreState(NamedTuple):
     """What a backup's object store shows about whether that backup is still the current one.
 
-    An unreadable store gets the default values, because an outage does not prove that the backup is outdated.
+    If the store cannot be read, all fields keep their defaults, because an outage does not prove that the backup is
+    outdated.
     """
 
     has_other_secret: bool = False
@@ -51,9 +53,9 @@ def read_reported(settings: Mapping[str, str]) -> ReportedBackup:
 def select_running(keys: Sequence[ClusterKey], running: Sequence[ReportedBackup]) -> list[ClusterKey]:
     """Returns the cluster keys whose backup URL and secret match those of some running node.
 
-    Several backups can match while a change is rolled out. If no key matches, the result is the newest key, changed to
-    the nodes' backup URL. SetupError is raised instead if that URL may need a different secret or different
-    credentials.
+    Several backups can match while a change of the backup is being rolled out. If no key matches, the result is a copy
+    of the newest key, with the backup URL that the nodes use. SetupError is raised instead if that URL may need a
+    different secret or different credentials.
     """
     if matching := [key for key in keys if any(each.matches(key) for each in running)]:
         return matching
@@ -72,7 +74,8 @@ def select_running(keys: Sequence[ClusterKey], running: Sequence[ReportedBackup]
 def choose_backup(keys: Sequence[ClusterKey], read_state: Callable[[ClusterKey], StoreState]) -> ClusterKey:
     """Decides which of the backups named in the cluster keys is the current one.
 
-    Returns the key that has the newest credentials for that backup. In a tie between backups, the first in `keys` wins.
+    Returns the key that has the newest credentials for that backup. In a tie between backups, the backup that comes
+    first in `keys` wins.
     """
     candidates = []
     for backup in dict.fromkeys(each.backup for each in keys):

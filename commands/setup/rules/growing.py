@@ -41,7 +41,7 @@ class Minimum(NamedTuple):
 def check_nodes(cluster: Membership, local_id: int | None) -> None:
     """Raises SetupError unless the cluster can grow: it needs a quorum and at least three nodes, all running.
 
-    `local_id` is the only node whose server.properties this command can change.
+    `local_id` is the id of the node on this machine, the only node whose server.properties this command can change.
     """
     if not cluster.votes.voters:
         raise SetupError("this cluster has no KRaft quorum: use `barnabas cluster reassign --replicas 3`")
@@ -65,7 +65,7 @@ def check_nodes(cluster: Membership, local_id: int | None) -> None:
 
 
 def find_low_defaults(member: Member) -> dict[str, str]:
-    """Returns the replication settings that a node must raise so that new topics get three replicas."""
+    """Returns the replication settings whose values a node must increase, so that new topics get three replicas."""
     wanted = build_replication_settings(REPLICAS)
     return {key: value for key, value in wanted.items() if int(member.settings.get(key) or value) < int(value)}
 
@@ -112,7 +112,7 @@ def find_own_member(node: NodeSpec, cluster: Membership) -> Member:
 def check_same_retention(cluster: Membership) -> None:
     """Raises SetupError if the nodes' retention settings differ.
 
-    A new replica may become the leader, and its node's retention then applies to all replicas.
+    A new replica may become the leader, and the retention settings of its node then apply to all replicas.
     """
     differences = find_differences({each.id: each.settings for each in cluster.serving})
     if deleting := [each for each in differences if each.key in _DELETING_KEYS]:

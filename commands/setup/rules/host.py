@@ -37,7 +37,7 @@ class HostState(Enum):
 
 
 class Host(NamedTuple):
-    """Which of a node's files exist on a host. They determine its `HostState`."""
+    """Which of a node's files exist on a host. These facts determine the host's `HostState`."""
 
     has_key: bool = False
     node: NodeSpec | None = None
@@ -67,7 +67,9 @@ class Host(NamedTuple):
 
 
 def require_node(installation: Installation, host: Host, address: str) -> NodeSpec:
-    """Returns the host's node for a repeated `init`. Raises SetupError if its key, settings or data are missing."""
+    """Returns the host's existing node when `init` is run again. Raises SetupError if the node's cluster key, settings
+    or data are missing.
+    """
     if not host.has_key:
         lost = str(installation.key)
     elif host.node is None:
@@ -102,7 +104,11 @@ def check_data_of_new_cluster(
 
 
 def check_same_node(old: NodeSpec, new: NodeSpec) -> None:
-    """Raises SetupError if options would change a node that already has data, because that would abandon the data."""
+    """Raises SetupError if a command's options would change the id, address, ports or data folder of a node that
+    already has data.
+
+    Such a change would abandon that data.
+    """
     if new != old:
         raise SetupError(
             f"this machine already has node {old.id}, at {old.host}:{old.ports.clients}, with its data in {old.data}. "
@@ -128,7 +134,11 @@ def advise_moving_away(installation: Installation, folders: Sequence[Path]) -> s
 
 
 def check_cluster_is_lost(responding: Sequence[str]) -> None:
-    """Raises SetupError if nodes of the cluster are still `responding`, because a restore would split the cluster."""
+    """Raises SetupError if any node of the cluster to restore still responds, because a restore would then split the
+    cluster.
+
+    `responding` has the addresses of the nodes that have responded.
+    """
     if responding:
         raise SetupError(
             f"a node of this cluster still runs at {responding[0]}. If the cluster works, add this machine with "

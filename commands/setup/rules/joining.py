@@ -55,8 +55,8 @@ def check_same_history(
 ) -> None:
     """Raises SetupError if the node's data is from before the cluster was restored.
 
-    Such a node can never join, although a restore keeps the cluster id. `generation` is the id of the last restore that
-    the node's metadata log knows of, or None if the node has no metadata yet.
+    Such a node can never join, even though its cluster id still matches after a restore. `generation` is the id of the
+    last restore that the node's metadata log knows of, or None if the node has no metadata yet.
     """
     generations = {each.settings.get(GENERATION, "") for each in cluster.serving}
     if generation is not None and generations - {"", generation}:
@@ -91,9 +91,10 @@ def check_same_network(node: NodeSpec, cluster: Membership) -> None:
 
 
 def check_settings_known(cluster: Membership, *, has_file: bool) -> None:
-    """Raises SetupError if neither a running node nor this host's file can supply the cluster's settings.
+    """Raises SetupError if neither a running node nor this host's server.properties can supply the cluster's settings.
 
-    Without them, the node would use the default retention, and could delete records that the cluster is meant to keep.
+    Without these settings, the node would use the default retention, and could delete records that the cluster is meant
+    to keep.
     """
     if not cluster.serving and not has_file:
         raise SetupError("no node is currently serving clients, so the cluster's settings are unknown: run this again")
@@ -108,9 +109,9 @@ def needs_controller(node_id: int, cluster: Membership) -> bool:
 def needs_vote(node: NodeSpec, cluster: Membership, *, is_requested: bool) -> bool:
     """Whether `join` should make the node a voter of the quorum.
 
-    The answer is no while the quorum has one voter, because two voters would tolerate no failure either. `cluster grow`
-    later adds the second and third voter together. Once there are three voters, the answer is yes only for an existing
-    voter, or if the user asked for it (`is_requested`).
+    The answer is no while the quorum has one voter, because two voters tolerate no more failures than one.
+    `cluster grow` later adds the second and third voter together. Once there are three voters, the answer is yes only
+    for an existing voter, or if the user asked for it (`is_requested`).
     """
     voters = cluster.votes.voters
     is_wanted = is_requested or node.id in voters or len(voters) < len(VOTER_IDS)
@@ -123,5 +124,7 @@ def find_voters_on_same_machine(node: NodeSpec, cluster: Membership) -> list[int
 
 
 def find_only_copies(node_id: int, topics: Sequence[Topic]) -> list[str]:
-    """Returns the topics that lose records if the node joins with an empty disk."""
+    """Returns the topics that would lose records if the node rejoined with an empty disk, because the node has the only
+    up-to-date replica of one of their partitions.
+    """
     return [topic.name for topic in topics if any(each.heirs == [node_id] for each in topic.partitions)]

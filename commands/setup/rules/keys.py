@@ -1,6 +1,6 @@
 """Decides which cluster key a host uses.
 
-A key that `replace-key` has replaced may have leaked. So the old key is used again only if the owner restores a backup
+A key that `replace-key` has replaced may have leaked. So the old key is used again only if the user restores a backup
 from before the replacement.
 """
 
@@ -41,7 +41,8 @@ def is_replaced_by(key: ClusterKey, other: ClusterKey) -> bool:
 def merge_keys(base: ClusterKey, others: Sequence[ClusterKey]) -> ClusterKey:
     """Returns the cluster key `base`, updated with the newest value of each alert receiver from the keys in `others`.
 
-    If one of those keys has the same CA with a higher revision number, that number is copied too.
+    If a key in `others` has the same CA as `base`, the result also gets the higher of their revision numbers for the
+    CA.
     """
     for other in others:
         newer = {
@@ -65,7 +66,7 @@ def check_is_new(file: Path, key: ClusterKey) -> None:
     """Raises SetupError if the key given to `replace-key --key` is the cluster's original key, rather than a
     replacement.
 
-    A replacement is accepted even if the host already has it, so that an interrupted command can be repeated.
+    A replacement key is accepted even if the host already has it, so that an interrupted command can be repeated.
     """
     if key.serial == 1:
         raise SetupError(f"{file} is not a new key: copy it from the machine where `replace-key` ran first")
@@ -75,7 +76,7 @@ def check_can_create_key(state: HostState) -> None:
     """Raises SetupError unless this host is fully set up, which `replace-key` needs in order to create a new cluster
     key.
 
-    The command changes the cluster's passwords, and then restarts this host's node first. That node must be able to
+    The command changes the cluster's passwords, and then restarts this host's node first. So that node must be able to
     start.
     """
     if state is not HostState.SET_UP:
@@ -88,7 +89,7 @@ def check_can_create_key(state: HostState) -> None:
 def check_all_can_encrypt(settings: Mapping[int, Mapping[str, str]]) -> None:
     """Raises SetupError if a node is down, or runs a release that cannot encrypt the backup.
 
-    `settings` has all the settings that each node reports, and is empty for a node that is down.
+    `settings` has all the settings that each node reports, by node id. The settings of a node that is down are empty.
     """
     if older := [node for node, each in settings.items() if each and SECRET_KEY not in each]:
         raise SetupError(
@@ -106,7 +107,7 @@ def choose_restored_key(saved: ClusterKey, own: ClusterKey, backup_serial: int, 
 
     The backup, or the host's `own` key, may have a higher serial number than `saved`. This means that `replace-key` was
     run later, so the CA in `saved` may have leaked and must not be used. The result then gets the CA of `own`. If `own`
-    is older than the backup too, the result gets the newly generated CA in `unused`.
+    also has a lower serial number than the backup, the result gets the CA of `unused`, a newly generated key.
     """
     serial = max(backup_serial, own.serial)
     if serial <= saved.serial:

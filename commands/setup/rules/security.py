@@ -1,7 +1,8 @@
 """Decides which keys in the `--settings` file may change the security settings that `init` and `join` generate.
 
 The file may be the whole server.properties of a former node. Its security settings are then outdated, and the generated
-ones replace them. In any other file, security settings are the owner's deliberate choice, and apply.
+ones replace them. Security settings in any other `--settings` file are the user's deliberate choice, so they are
+applied.
 """
 
 from __future__ import annotations
@@ -28,7 +29,9 @@ _CERTIFICATE_KEYS: Final = (
     "ssl.principal.mapping.rules",
     "ssl.truststore.",
 )
-"""The prefixes of the settings that affect certificate logins, which the nodes and the administrator use."""
+"""The prefixes of the settings that affect certificate logins. The nodes and the administrator log in with
+certificates.
+"""
 _PROTECTED_PREFIXES: Final = (
     authorizer.ALLOW_EVERYONE,
     authorizer.CLASS,

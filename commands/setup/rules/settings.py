@@ -23,8 +23,9 @@ def adapt_settings(
 ) -> dict[str, str | None]:
     """Adapts the cluster settings that another node has `reported` for use on this node.
 
-    Settings of listeners that this node lacks are dropped. `generated` has this node's defaults. They replace the
-    default values of older releases, and fill in most of the missing settings.
+    Settings of listeners that this node lacks are dropped. `generated` has the settings that this release generates for
+    this node. A generated value replaces a reported value that is an older release's default. Generated values also
+    fill in most of the missing settings.
     """
     settings = {
         name: value
@@ -60,7 +61,7 @@ def complete_old_file(present: Mapping[str, str], carried: ClusterSettings) -> d
 
 
 def select_common(nodes: Mapping[int, ClusterSettings]) -> dict[str, str | None]:
-    """Merges the settings of several nodes, and returns those that every node has.
+    """Merges the settings of several nodes, and returns the settings that every node has.
 
     Retention and durability settings are included even if only one node has them.
     """
@@ -89,7 +90,7 @@ def apply_given(settings: ClusterSettings, given: Mapping[str, str]) -> dict[str
     """Returns `settings` with the values from the `--settings` file (`given`) applied.
 
     An empty value for a secret or a path removes that setting. None in `settings` marks a secret value that the cluster
-    did not reveal. Raises SetupError if `given` does not supply such a value.
+    did not reveal. Raises SetupError if `given` does not supply the value of such a secret.
     """
     replaced = {each for name in given for each in (name, *alternatives(name))}
     kept = {name: value for name, value in settings.items() if name not in replaced}
