@@ -8,7 +8,9 @@ import os
 
 _HERE = os.path.dirname(os.path.realpath(__file__))
 _APP = os.path.join(_HERE, "_app") if os.path.isdir(os.path.join(_HERE, "_app")) else os.path.dirname(_HERE)
-"""The folder that contains the product's other packages, such as `broker`. Only the command puts it on `sys.path`."""
+"""The folder that contains the product's other packages, such as `broker`. Only the `barnabas` command puts this folder
+on `sys.path`.
+"""
 
 
 def __getattr__(name: str) -> str:

@@ -1,18 +1,19 @@
 """Fault injection between the node and its clients.
 
-Every client request passes through here before dispatch. A fault fails it, delays it or drops its response. While the
-node is partitioned from clients, requests and pending responses wait, like retransmitted packets.
+Every client request passes through here before dispatch. A fault fails the request, delays it or drops its response.
+While the node is partitioned from clients, requests and pending responses wait, like retransmitted packets.
 
 Other nodes and the test API use a separate listener without faults.
 
-If a test adds several faults for one API, they are applied in that order. A request that one fault has delayed can
-still be failed or disconnected by another. In a cluster, each node counts a fault's `times` separately.
+If a test adds several faults for one API, they are applied in the order in which they were added. A request that one
+fault has delayed can still be failed or disconnected by another fault. In a cluster, each node counts a fault's `times`
+separately.
 
 Clearing the faults does not release a request that is already delayed. The connection of such a request is closed at
 the end of the test.
 
-If a test adds a fault while a node is paused or down, the node receives it before `resume` or `start` returns. But the
-node may serve a waiting client before the fault arrives.
+If a test adds a fault while a node is paused or down, the node receives the fault before `resume` or `start` returns.
+But the node may serve a waiting client before the fault arrives.
 """
 
 from __future__ import annotations
@@ -49,7 +50,9 @@ class _Rule:
 
 class Faults:
     def __init__(self, dispatcher: Dispatcher, services: NodeServices, own_listener: str) -> None:
-        """Wraps the dispatcher with fault injection. Requests on `own_listener` are exempt."""
+        """Wraps the dispatcher with fault injection. Requests on the listener `own_listener` are never affected by
+        faults.
+        """
         self._dispatcher = dispatcher
         self._services = services
         self._own_listener = own_listener
@@ -70,7 +73,7 @@ class Faults:
         self._rules.clear()
 
     def end_test(self) -> None:
-        """Removes the faults, and closes the connections of delayed requests.
+        """Cleans up at the end of a test: removes the injected faults, and closes the connections of delayed requests.
 
         Those requests could otherwise affect the next test.
         """
@@ -86,7 +89,10 @@ class Faults:
             self._reconnected = None
 
     def start(self, frame: Frame, connection: Connection) -> Outcome:
-        """Dispatches a request with the faults applied. It replaces `Dispatcher.start`."""
+        """Dispatches a request with the injected faults applied.
+
+        A test node calls this instead of `Dispatcher.start`.
+        """
         if connection.listener_name == self._own_listener:
             return self._dispatcher.start(frame, connection)
         if self._reconnected is not None:

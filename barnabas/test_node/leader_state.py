@@ -1,7 +1,7 @@
 """Reads the state of leaders and coordinators for the test API.
 
-Kafka's protocol would not do for this. It does not show all of that state, and it silently omits the groups, offsets
-and transactions that ACLs hide.
+The state is read from the node's memory, because Kafka's protocol is not enough. The protocol does not show all of that
+state, and it silently omits the groups, offsets and transactions that ACLs hide.
 """
 
 from __future__ import annotations
@@ -32,8 +32,8 @@ _DONE: Final = (2, 4)
 def is_ready(node: Node, request: LeaderRequest) -> bool:
     """Whether this node can give an up-to-date answer for all of the request's partitions.
 
-    It must lead them, and its high watermarks must have caught up after the election. For an internal topic, the
-    coordinator must also have loaded the partitions.
+    The node must lead the partitions, and their high watermarks must have caught up after the election. For an internal
+    topic, the coordinator must also have loaded the partitions.
     """
     broker = node.broker
     coordinators: dict[str, Coordinator[Any]] = {

@@ -56,7 +56,7 @@ class LinkLoop(_Loop):  # type: ignore[misc]  # uvloop has no types
 class _Link(asyncio.BufferedProtocol):
     """A proxy between a connection and its asyncio protocol.
 
-    It holds back all traffic during a simulated network partition.
+    The proxy holds back all traffic during a simulated network partition.
     """
 
     def __init__(self, user: asyncio.BufferedProtocol, port: int, links: set[_Link]) -> None:
@@ -131,8 +131,9 @@ class _Link(asyncio.BufferedProtocol):
 
 
 class _LinkTransport:
-    """A wrapper of a connection's transport that sends writes and closes through a `_Link`, which holds them back
-    during a simulated network partition. All other calls go straight to the real transport."""
+    """Wraps a connection's transport, and passes calls of `write` and `close` to a `_Link`. The `_Link` delays them
+    during a simulated network partition. All other calls go straight to the real transport.
+    """
 
     def __init__(self, link: _Link, transport: Any) -> None:
         self._link = link

@@ -3,8 +3,8 @@
 Its standard input is one end of a socket pair. That channel carries the configuration, and then a connection for each
 request of the test API. No configuration key, variable or port enables this code.
 
-The node deletes its files and exits when the channel closes. It also watches for the exit of the test process, because
-a child of that process could keep the channel open.
+The node deletes its files and exits when the channel closes. The node also watches for the exit of the test process,
+because a child of that process could keep the channel open.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ logger = logging.getLogger(__name__)
 
 
 def run() -> int:
-    """Serves until the tests are finished. Returns the exit code."""
+    """Runs a test node until the tests are finished. Returns the process's exit code."""
     channel = socket.socket(fileno=CHANNEL)
     channel.setblocking(True)  # Under gevent, the tests create it non-blocking.
     start = _first_request(channel)
@@ -157,7 +157,7 @@ def _encode_response(response: dict[str, Any]) -> bytes:
 
 
 def _leave(directory: str) -> NoReturn:
-    """Removes the node's files, and its cluster's folder if this was the last node, and ends the process."""
+    """Removes the node's files and ends the process. The last node of a cluster also removes the cluster's folder."""
     for _ in range(REMOVALS_MAX):
         shutil.rmtree(directory, ignore_errors=True)
         if not os.path.exists(directory):

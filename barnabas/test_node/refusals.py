@@ -11,7 +11,7 @@ from protocol.extensions.refusals import Refusal
 def format_refusals(rows: list[Refusal]) -> list[str]:
     """Returns a description and a remedy for each of the node's refusals, such as a rejected request.
 
-    In a test, even a refusal that happened only once is reported.
+    Every refusal is reported, even if it happened only once.
     """
     found = describe_refusals(rows, command)
     return ["\n  ".join(map(escape, [each.text, *each.remedy.split("\n")])) for each in found]

@@ -1,4 +1,4 @@
-"""The test API's reads and changes of topics and settings, as ordinary Kafka requests over the internal listener.
+"""Reads and changes topics and settings for the test API, by sending ordinary Kafka requests to the internal listener.
 
 A result of None means that another node has the data, or that it is not available yet; the caller then retries.
 """
@@ -121,8 +121,8 @@ class InternalRequests:
     async def _read_partition(self, requested: Read, partition: int, offset: int) -> list[Record] | None:
         """Returns a partition's records from `offset` on, or None if another node leads the partition.
 
-        It fetches with read_uncommitted and filters afterwards, because read_committed would stop at the first open
-        transaction.
+        The fetch uses read_uncommitted, because read_committed would stop at the first open transaction. Uncommitted
+        records are filtered out afterwards, unless the request asks for them.
         """
         batches: list[RecordBatch] = []
         end_offset, progress_s = None, time.monotonic()
@@ -162,10 +162,10 @@ class InternalRequests:
                 await asyncio.sleep(RETRY_S)
 
     def _skip_deleted(self, topic: str, partition: int, offset: int) -> int:
-        """Returns the log start offset, to continue there after a fetch at `offset` failed with OFFSET_OUT_OF_RANGE.
+        """Returns the offset at which to continue reading after a fetch at `offset` failed with OFFSET_OUT_OF_RANGE.
 
-        The fetch response does not have the log start offset. Raises ApiError if the fetch failed because `offset` is
-        past the end of the log.
+        That is the log start offset, which the fetch response does not include. Raises ApiError if the fetch failed
+        because `offset` is past the end of the log.
         """
         start_offset = self._replicas.replica(topic, partition).log.log_start_offset
         if offset >= start_offset:
@@ -189,7 +189,7 @@ class InternalRequests:
 def _committed_batches(batches: Sequence[RecordBatch]) -> list[RecordBatch]:
     """Returns the data batches that are not part of an open or aborted transaction."""
     is_committed: dict[int, bool] = {}
-    """Whether the next transaction marker of each producer is a commit, by producer id."""
+    """For each producer id, whether that producer's next transaction marker in the log is a commit."""
     kept = []
     for batch in reversed(batches):
         if batch.is_control:

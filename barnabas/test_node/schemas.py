@@ -1,7 +1,8 @@
-"""Encodes and decodes keys and values with schemas. The test process cannot import the `schemas` package itself.
+"""Encodes and decodes keys and values with schemas, on behalf of the test process. The test process cannot import the
+`schemas` package itself.
 
-Both functions block on the node's registry, so they run on a thread. They cache no schemas, because ids are reused
-after a reset.
+A conversion blocks on requests to the node's schema registry, so it runs on a thread. No schemas are cached, because
+schema ids are reused after a reset.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from client.schemas.wire import Source, schema_id_in
 
 
 def convert(request: Decode | Encode) -> bytes:
-    """Returns JSON for Decode, and the bytes of a key or a value for Encode."""
+    """Runs a `Decode` or `Encode` request. Returns JSON for `Decode`, and the serialized key or value for `Encode`."""
     with Registry(request.registry_url) as registry:
         try:
             if isinstance(request, Decode):

@@ -25,7 +25,7 @@ _SETTING: Final = (str, int, float, os.PathLike)
 def check_arguments(method: Callable[P, T]) -> Callable[P, T]:
     """A decorator that makes a method raise TypeError for arguments that do not match its annotations.
 
-    It does not check the contents of containers. `header_pairs` and `setting_texts` do that.
+    The decorator does not check the contents of containers. `header_pairs` and `setting_texts` do that.
     """
     signature = inspect.signature(method)
 
@@ -73,8 +73,9 @@ def setting_texts(config: Mapping[str, object] | None) -> dict[str, str]:
 
 
 def node_settings(config: Mapping[str, object] | None, apply: str | os.PathLike[str] | None) -> dict[str, str]:
-    """Returns a test node's settings as text, including the setting that names the `apply` file. The file's path is
-    made absolute, because the node has a different working directory."""
+    """Returns a test node's settings as text, including the setting that names the cluster file `apply`. The file's
+    path is made absolute, because the node has a different working directory.
+    """
     settings = setting_texts(config)
     file = apply or settings.get(_APPLY_FILE)
     return {**settings, _APPLY_FILE: os.path.abspath(file)} if file else settings

@@ -1,8 +1,8 @@
 """A single-node cluster for tests.
 
 Forked processes (pytest-forked, `multiprocessing` with `fork`) share the broker of their parent. The broker exits with
-the test process, even if that is killed, and removes its temporary files. Without cached bytecode
-(`PYTHONDONTWRITEBYTECODE`) its start is much slower.
+the test process, even if that process is killed, and removes its temporary files. Without cached bytecode
+(`PYTHONDONTWRITEBYTECODE`) the broker starts much more slowly.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ class Broker(Helpers):
         self._keeps_address = False
         """Whether `stop` keeps the broker's ports reserved.
 
-        The address then stays valid for session-scoped fixtures that have stored it.
+        The broker's address then stays valid for session-scoped fixtures that have stored it.
         """
 
     def start(self) -> Self:
@@ -108,7 +108,7 @@ class Broker(Helpers):
         self.start()
 
     def _end_test(self) -> None:
-        """Cleans up after a test. It removes all faults, or resets the broker if the test left it down or paused.
+        """Cleans up after a test. Removes all injected faults, or resets the broker if the test left it down or paused.
 
         The next test resets the broker too, but that would be too late: module- and session-scoped fixtures may use the
         broker before that test starts.

@@ -1,8 +1,8 @@
-"""The control channel to a test node: a socket pair, of which the node inherits one end.
+"""The control channel to a test node: a socket pair. The node inherits one end of the pair.
 
-Each request gets a new socket pair, one end of which is passed to the node over the channel. So threads and forked
-processes can send requests concurrently. None of them receives another's response, and one that dies during a request
-does not affect the others.
+Each request gets a new socket pair. One end of the new pair is passed to the node over the channel. So threads and
+forked processes can send requests concurrently. None of them receives another's response, and one that dies during a
+request does not affect the others.
 """
 
 from __future__ import annotations

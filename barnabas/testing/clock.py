@@ -1,6 +1,6 @@
 """The clock for the test API's timeouts.
 
-It keeps running even if a test freezes `time.monotonic` and asyncio's timers.
+This clock keeps running even if a test freezes `time.monotonic` and asyncio's timers.
 """
 
 import asyncio

@@ -1,4 +1,4 @@
-"""A cluster of several brokers for tests, whose nodes can be killed, paused and cut off."""
+"""A cluster of several brokers for tests, whose nodes can be killed, paused and cut off from the network."""
 
 from __future__ import annotations
 
@@ -58,7 +58,10 @@ class Cluster(Helpers):
 
     @check_arguments
     def start(self, *nodes: int) -> Self:
-        """Restarts killed or stopped nodes with their data; without arguments, all that are not running."""
+        """Restarts killed or stopped nodes with their data.
+
+        Without arguments, starts all nodes that are not running.
+        """
         if self._nodes is None:
             self._nodes = Members(self._count, self._config)
         for node in nodes:
@@ -80,7 +83,7 @@ class Cluster(Helpers):
 
     @check_arguments
     def leader(self, topic: str, partition: int = 0) -> int:
-        """Waits until a partition has a leader that clients can reach, and returns its id."""
+        """Waits until a partition has a leader that clients can reach, and returns the leader's node id."""
         leaders = self._queries.leaders(topic)
         if partition not in leaders:
             raise ValueError(f"there is no partition {partition} of topic {topic}")
@@ -128,7 +131,10 @@ class Cluster(Helpers):
 
     @check_arguments
     def cut_off(self, node: int, *, clients: bool = True) -> None:
-        """Isolates a node from all others and, by default, from clients, whose requests get no response."""
+        """Isolates a node from all other nodes.
+
+        Unless `clients` is False, the node also stops responding to clients.
+        """
         self._member(node)
         self._cuts |= {frozenset((node, other)) for other in self.nodes if other != node}
         if clients:

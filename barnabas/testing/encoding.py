@@ -24,7 +24,7 @@ LENGTH_BYTES: Final = 4
 TOKEN: Final = b"\0"
 """The byte that is sent with each socket descriptor that is passed to the node.
 
-The node echoes it once the descriptor has arrived.
+The node sends this byte back once the descriptor has arrived.
 """
 
 
@@ -39,7 +39,7 @@ def encode_request(request: Request) -> bytes:
 
 
 def decode_response(data: bytes | bytearray, expected: Any) -> Any:
-    """Returns the result as the expected type. Raises BrokerError for a failure."""
+    """Decodes a node's response, and returns its result as the type `expected`. Raises BrokerError for a failure."""
     response = json.loads(data)
     if "failure" in response:
         raise BrokerError(response["failure"])

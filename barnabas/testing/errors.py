@@ -2,4 +2,4 @@
 
 
 class BrokerError(Exception):
-    """The broker failed a request of a test, or has exited. The message includes the end of its log."""
+    """Raised when the test broker fails a request, or has exited. The message includes the end of the broker's log."""

@@ -1,12 +1,12 @@
 """The methods that `Broker` and `Cluster` share: writing and reading records, inspecting groups, injecting faults.
 
-They use the nodes' control channel, so faults do not affect them and they may be called from a coroutine. Only the
-methods that wait for clients (`wait_for_records`, `wait_until_consumed`) have async variants.
+They use the nodes' control channel, so injected faults do not affect them. They may be called from a coroutine. Only
+the methods that wait for clients (`wait_for_records`, `wait_until_consumed`) have async variants.
 
-Like consumers, `records` and `lag` see only replicated records. They wait up to a second for those written with
-`acks=1`. `wait_until_consumed` does not return while the topic has unreplicated records. Reads also wait for a new
-leader, or for a transaction commit to complete, and raise `BrokerError` after 15 seconds. The variable
-BARNABAS_TEST_TIMEOUT_FACTOR multiplies these times, and every `timeout`.
+Like consumers, `records` and `lag` see only replicated records. They wait up to a second for the replication of records
+that were written with `acks=1`. `wait_until_consumed` does not return while the topic has unreplicated records. Reads
+also wait for a new leader, or for a transaction commit to complete, and raise `BrokerError` after 15 seconds. The
+variable BARNABAS_TEST_TIMEOUT_FACTOR multiplies these times, and every `timeout`.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ class Helpers(ABC):
 
     @property
     def _running(self) -> list[Member]:
-        """The nodes that can respond now."""
+        """The nodes that are running and not paused."""
         return [each for each in self._all_members if each.process.is_running and not each.process.is_paused]
 
     @property
@@ -76,17 +76,21 @@ class Helpers(ABC):
 
     @property
     def schema_registry_url(self) -> str:
-        """The URL of a schema registry. It starts at its first request, and a reset empties it."""
+        """The URL of the broker's schema registry.
+
+        The registry starts when the first HTTP request arrives. A reset of the broker empties the registry.
+        """
         return f"http://{self._first.registry_port}"
 
     @property
     def rest_proxy_url(self) -> str:
-        """The URL of a REST proxy. It starts at its first request."""
+        """The URL of the broker's REST proxy. The proxy starts when the first HTTP request arrives."""
         return f"http://{self._first.rest_port}"
 
     @check_arguments
     def decode(self, data: bytes | Record | None, *, key: bool = False) -> Any:
-        """Decodes a record's value into JSON-like Python objects, or its key if `key` is set. Returns None for a null.
+        """Decodes a record's value into JSON-like Python objects. With `key`, decodes the record's key instead. Returns
+        None for a null.
 
         `data` may also be plain bytes, as in `decode(record.value)`. Pass the whole record if its schema is named in a
         header. Raises BrokerError if the schema is not in this broker's registry.
@@ -108,7 +112,7 @@ class Helpers(ABC):
         *,
         message: str | None = None,
     ) -> bytes:
-        """Encodes a value with the latest schema of a subject, for `produce`.
+        """Encodes a value with the latest schema of a subject, and returns bytes that can be passed to `produce`.
 
         `schema` is the text of a schema to register first. `message` selects a Protobuf message. Raises BrokerError if
         the value does not match the schema.
@@ -255,7 +259,7 @@ class Helpers(ABC):
         """Fails the next requests of an API: `fail("Produce", "NOT_LEADER_OR_FOLLOWER", times=3)`.
 
         `error` is a Kafka error code, by name or number. With `times=None` the fault lasts until `clear_faults`.
-        `client_id` limits it to one client.
+        `client_id` limits the fault to one client.
         """
         self._add(Fault(str(api), error=str(error), times=times, client_id=client_id))
 
@@ -268,14 +272,14 @@ class Helpers(ABC):
     def disconnect(
         self, api: str | int, *, is_late: bool = False, times: int | None = 1, client_id: str | None = None
     ) -> None:
-        """Closes the connection instead of responding.
+        """Makes the broker close the connection instead of responding, for the next `times` requests of an API.
 
         The request has no effect, unless `is_late` is set: then it is processed, and only the response is lost.
         """
         self._add(Fault(str(api), disconnects=True, is_late=is_late, times=times, client_id=client_id))
 
     def clear_faults(self) -> None:
-        """Removes the faults of `fail`, `delay` and `disconnect`."""
+        """Removes the faults that were injected with `fail`, `delay` and `disconnect`."""
         for member in self._all_members:
             member.process.tell(ClearFaults())
 
@@ -286,7 +290,7 @@ class Helpers(ABC):
     # Reports for failed tests.
 
     def summary(self) -> str:
-        """Returns a short summary of the topics with their records and the groups with their lag."""
+        """Returns a short summary of the topics and their records, and of the groups and their lag."""
         lines = [f"topic {topic}: {len(self._queries.records(topic))} record(s)" for topic in self._topics()]
         for group in self._queries.groups():
             lag = ", ".join(f"{topic}-{partition} {count}" for (topic, partition), count in self.lag(group).items())
@@ -299,8 +303,9 @@ class Helpers(ABC):
 
     @check_arguments
     def log_text(self, node: int = 1, offset: int = 0) -> str:
-        """Returns a node's warnings and errors from byte `offset` of its log. Set `barnabas.log.level=info` for
-        more."""
+        """Returns a node's warnings and errors from its log output, starting at byte `offset`. Set
+        `barnabas.log.level=info` to log more.
+        """
         return next((each.process.log_text(offset) for each in self._all_members if each.id == node), "")
 
     # Internals.

@@ -38,7 +38,7 @@ These variables would slow the node down, turn its warnings into errors, or put 
 
 @functools.cache
 def defers_to_bundled_copy() -> bool:
-    """Whether this copy of the code should hand over to `barnabas.testing`.
+    """Whether this copy of the testing package should use the classes of `barnabas.testing` instead of its own.
 
     That is the case if this copy is the separate `pytest_barnabas` distribution, and the full `barnabas` package is
     installed too. Both import names must then give the same classes. Otherwise `except BrokerError` might miss the
@@ -55,7 +55,10 @@ def defers_to_bundled_copy() -> bool:
 
 
 def node_command() -> list[str]:
-    """Returns the start of a command line that runs Barnabas. Raises BrokerError."""
+    """Returns the program and first arguments with which to run Barnabas for a test node.
+
+    Raises BrokerError if no `barnabas` command of the same release is found.
+    """
     if _IS_BUNDLED:
         return [sys.executable, "-P", str(Path(__file__).parents[1] / "__main__.py")]
     command = _find_command()
@@ -64,7 +67,9 @@ def node_command() -> list[str]:
 
 
 def node_environment() -> dict[str, str]:
-    """Returns the environment variables for a node's process. Its Python path contains only its own installation."""
+    """Returns the environment variables for a node's process. The node's Python path contains only the Barnabas
+    installation.
+    """
     environment = {name: value for name, value in os.environ.items() if not name.startswith(_FOREIGN)}
     if not _IS_BUNDLED:
         environment.pop("PYTHONHOME", None)  # The command may have another Python.
@@ -129,7 +134,7 @@ def _own_version() -> str:
 
 
 def _release(version: str) -> str:
-    """Removes the commit from a version such as 0.2.0+g1a2b3c4d."""
+    """Removes the commit hash from a version such as 0.2.0+g1a2b3c4d."""
     return version.partition("+")[0]
 
 

@@ -23,7 +23,9 @@ class Record:
 
 @dataclass
 class Start:
-    """Starts the node; sent once, as the first message. The response lists its client endpoints."""
+    """The request that starts the node. It is sent once, as the first message. The response lists the node's client
+    endpoints.
+    """
 
     settings: dict[str, str]
     cluster_id: str
@@ -32,7 +34,7 @@ class Start:
     parent: int
     """The id of the test process. The node exits when that process ends."""
     peers: dict[int, list[int]] = field(default_factory=dict)
-    """The ports of the other nodes of its cluster, by node."""
+    """The ports of the cluster's other nodes, by node id."""
 
 
 @dataclass
@@ -42,7 +44,7 @@ class Stop:
 
 @dataclass
 class Reset:
-    """Removes everything that clients have created since the start, and all faults."""
+    """The request to remove all injected faults, and everything that clients have created since the node started."""
 
 
 @dataclass
@@ -79,7 +81,10 @@ class JavaPartition:
 
 @dataclass
 class Produce:
-    """Appends a record. The response is its offset and its timestamp, or None if the node is not the leader."""
+    """The request to append a record.
+
+    The response is the record's offset and timestamp, or None if the node is not the partition's leader.
+    """
 
     topic: str
     partition: int
@@ -91,7 +96,9 @@ class Produce:
 
 @dataclass
 class LeaderRequest:
-    """A request to the leader of these partitions. The response is None until the node is ready to lead them all."""
+    """A request that must be sent to the leader of the `partitions` that it names. The response is None until the node
+    is ready to lead them all.
+    """
 
     topic: str
     partitions: list[int]
@@ -112,11 +119,13 @@ class LogEnd:
 
 @dataclass
 class Read(LeaderRequest):
-    """Requests the replicated records from the given offsets, or else from the start."""
+    """Requests the replicated records of partitions. Reading starts at `offsets`, or at the start of a partition that
+    has no offset there.
+    """
 
     offsets: dict[int, int]
     uncommitted: bool = False
-    """Whether to return records of transactions that are open or were aborted, too."""
+    """Whether to also return the records of open or aborted transactions."""
 
 
 @dataclass
@@ -144,8 +153,8 @@ class Decode:
 
 @dataclass
 class Encode:
-    """Requests the serialized bytes of a JSON value. It uses `schema`, which is registered first, or else the subject's
-    latest schema.
+    """Requests the serialized bytes of a JSON value. If `schema` is given, it is registered and used. Otherwise the
+    subject's latest schema is used.
     """
 
     registry_url: str
@@ -168,7 +177,9 @@ class Committed(LeaderRequest):
 
 @dataclass
 class Shares(LeaderRequest):
-    """Requests the partitions of a share group whose state this node coordinates, as a list of `Share`."""
+    """Requests a share group's progress, as a list of `Share`. The list covers the partitions whose share state this
+    node coordinates.
+    """
 
     group: str
 
@@ -231,7 +242,10 @@ class ClearFaults:
 
 @dataclass
 class Cut:
-    """Simulates a network partition, by replacing the set of peers that the node cannot reach."""
+    """The request to simulate a network partition. `nodes` lists the peers that the node can no longer reach.
+
+    Each request replaces the previous one, so an empty list reconnects all peers.
+    """
 
     nodes: list[int]
     clients: bool

@@ -47,7 +47,9 @@ def kafka_apply(pytestconfig: pytest.Config) -> Path | None:
 def kafka_broker(
     kafka_config: Mapping[str, str], kafka_apply: Path | None, request: pytest.FixtureRequest
 ) -> Iterator[Broker]:
-    """The broker behind `kafka`, for session-scoped fixtures. Each test that uses `kafka` resets it."""
+    """The broker that the `kafka` fixture uses, for use in session-scoped fixtures. Each test that uses `kafka` resets
+    the broker.
+    """
     from . import Broker
 
     broker = Broker(kafka_config, apply=kafka_apply)

@@ -1,10 +1,10 @@
-"""Reserves free loopback ports for a node, even while it is down.
+"""Reserves free loopback ports for a node, and keeps them reserved while the node is down.
 
 The kernel may give an ephemeral port to another process as soon as no socket is bound to it. So this module keeps a
 socket bound to the port, without listening. Linux still lets the node bind that port and listen on it.
 
-Other systems cannot bind an address twice. On those, the port is chosen outside the ephemeral range. The UDP port with
-the same number is bound, to tell other test runs that the port is taken.
+Other systems cannot bind an address twice. On those systems, the port is chosen outside the ephemeral range. The UDP
+port with the same number is bound, to tell other test runs that the port is taken.
 """
 
 from __future__ import annotations
@@ -16,7 +16,10 @@ from typing import Final
 
 HOST: Final = "127.0.0.1"
 NON_EPHEMERAL_PORTS: Final = range(16384, 32768)
-"""Ephemeral ports start at 32768 on Linux and at 49152 on macOS."""
+"""The ports to choose from.
+
+They lie below the ephemeral range, which starts at 32768 on Linux and at 49152 on macOS.
+"""
 TRIES_MAX: Final = 1000
 
 

@@ -1,11 +1,11 @@
 """Starts, queries and stops the process of one test node.
 
 The node has its own process, so that blocking clients work and this project's packages, with names such as `config`,
-never collide with the user's. It is controlled over an inherited socket pair (`channel.py`). When the test's end of the
-pair closes for any reason, the node removes its files and exits.
+never collide with the user's. The node is controlled over an inherited socket pair (`channel.py`). When the test's end
+of the pair closes for any reason, the node removes its files and exits.
 
-The node has its own process group, so that Ctrl-C reaches only the tests. It stays in the test process's session, so
-that the kernel resumes a paused node when the test process dies, and the node can exit.
+The node has its own process group, so that Ctrl-C reaches only the tests. The node stays in the test process's session.
+If the test process dies, the kernel therefore resumes a paused node, which can then exit.
 
 Forked test processes can query, pause and kill the same node. Only the process that started the node stops it, because
 pytest also tears down fixtures in forked children.
@@ -43,7 +43,7 @@ LOG_TAIL_BYTES: Final = 8000
 
 
 class NodeProcess:
-    """One node, with `directory` for its data and its log. It can be restarted."""
+    """The process of one test node, which can be restarted. `directory` holds the node's data and its log output."""
 
     def __init__(self, node_id: int, directory: Path) -> None:
         self.id = node_id
@@ -59,7 +59,7 @@ class NodeProcess:
         self.deferred: list[Request] = []
         """The requests that `tell` could not send because the node was paused or down.
 
-        They are sent when it runs again.
+        They are sent when the node runs again.
         """
 
     @property
@@ -77,7 +77,7 @@ class NodeProcess:
         return self._process.pid
 
     def launch(self, start: Start) -> None:
-        """Starts the process. `await_ready` waits until it is ready."""
+        """Starts the node's process without waiting. Call `await_ready` to wait until the node is ready."""
         self._command = self._command or [*node_command(), COMMAND]  # A test may have changed PATH since the start.
         self._end()  # It may have ended by itself.
         self._owner = os.getpid()
@@ -162,7 +162,7 @@ class NodeProcess:
         self.is_paused = True
 
     def _await_stop(self) -> None:
-        """Waits until the process has stopped or ended."""
+        """Waits until the process has been paused by a signal, or has exited."""
         assert self._process is not None
         deadline_s = clock.monotonic() + self._stop_timeout_s
         # gevent replaces `os.waitpid` with one that ignores stops, and its loop would take the status during a sleep.

@@ -1,8 +1,8 @@
 """Reads records, offsets and groups from the nodes that have the current state.
 
-Not every node has it: after a fault, an isolated node still answers from its old state, and a new leader does not yet
-know what was committed. So each query goes to the leaders with the newest epoch, and is repeated until all of them are
-ready.
+Not every node has the current state. After a fault, an isolated node still answers from its old state, and a new leader
+does not yet know what was committed. So each query goes to the leaders with the newest epoch, and is repeated until all
+these leaders are ready.
 """
 
 from __future__ import annotations
@@ -39,7 +39,10 @@ class Queries:
         self._reachable = reachable
 
     def leaders(self, topic: str, *, creates: bool = False) -> dict[int, Member]:
-        """Returns the leader of each partition; empty if the topic is missing."""
+        """Returns the leader of each partition of a topic, by partition number.
+
+        A missing topic is created if `creates` is set. Without `creates`, a missing topic gives an empty result.
+        """
 
         def find() -> dict[int, Member] | None:
             members = self._reachable()
@@ -58,7 +61,9 @@ class Queries:
     def records(
         self, topic: str, offsets: Mapping[int, int] | None = None, *, uncommitted: bool = False
     ) -> list[Record]:
-        """Returns the replicated records from these offsets on, or all."""
+        """Returns a topic's replicated records. `offsets` has the offset at which to start in each partition; the
+        default is the partition's start.
+        """
         if not uncommitted:
             self._await_markers(topic)
         read = partial(Read, offsets=dict(offsets or {}), uncommitted=uncommitted)
@@ -83,8 +88,8 @@ class Queries:
     def await_replication(self, topic: str) -> None:
         """Waits briefly until the topic's current records are replicated.
 
-        This is needed because a write with acks=1 returns before the followers have it. A timeout is not an error,
-        because the test may have stopped the replication on purpose.
+        This is needed because a write with acks=1 returns before the followers have the record. A timeout is not an
+        error, because the test may have stopped the replication on purpose.
         """
         ends = self._ends(topic)
         written = {end.partition: end.end_offset for end in ends}
@@ -116,7 +121,10 @@ class Queries:
     def _ask_leaders(
         self, topic: str, request: Callable[[str, list[int]], Request], expected: type[list[T]]
     ) -> list[T]:
-        """Sends each leader a request for its partitions, and joins the results."""
+        """Sends a request to each leader of the topic's partitions, and concatenates the results.
+
+        `request` builds the request from the topic and the partitions that one node leads.
+        """
         optional: Any = expected | None
 
         def ask() -> list[T] | None:
@@ -135,7 +143,9 @@ class Queries:
 
 
 def retry(attempt: Callable[[], T | None], problem: str) -> T:
-    """Retries `attempt` while it returns None, as it does during a leader change, and returns its result."""
+    """Retries `attempt` until it returns a result other than None, and returns that result. An attempt may return None
+    during a leader change, for example.
+    """
     timeout_s = scale_timeout(LEADER_TIMEOUT_S)
     deadline_s = clock.monotonic() + timeout_s
     while (found := attempt()) is None:
