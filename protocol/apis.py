@@ -117,20 +117,19 @@ It is far above Kafka's API keys, to avoid collisions.
 PRIVATE_CLIENT_ID: Final = "__barnabas_private"
 """The client id that a client uses to call Barnabas's private API.
 
-For this id, a broker always lists that API in its ApiVersions response. Brokers of release 0.5 and of Apache Kafka do
-not.
+A broker always lists that API in its ApiVersions response to this id, unless it runs release 0.5 or Apache Kafka.
 """
 SERIES_CLIENT_ID: Final = "barnabas-series"
 """The client id with which a client reads a broker's time series. A broker that records time series advertises
 Barnabas's private API to this id in its ApiVersions response.
 
-PRIVATE_CLIENT_ID cannot be used for this. A broker of release 0.6 advertises the API to that id, but does not know the
-time series call, and would report it as an access denial.
+PRIVATE_CLIENT_ID cannot be used for this. A broker of release 0.6 advertises the API to PRIVATE_CLIENT_ID too, but does
+not know the time series call, and would report the call as an access denial.
 """
 NODE_SOFTWARE: Final = "barnabas-node"
-"""The client software name with which nodes identify themselves in ApiVersions.
+"""The client software name with which Barnabas nodes identify themselves in ApiVersions.
 
-Controllers advertise the private API only to such clients.
+Controllers advertise Barnabas's private API only to clients with this software name.
 """
 BACKUP_CLIENT_ID: Final = "__barnabas_backup"
 """The client id that a client uses for backup calls.
@@ -141,7 +140,7 @@ For this id, a broker with a configured backup lists Barnabas's private API in i
 PRODUCE_LOWEST_ADVERTISED_VERSION: Final = 0
 """The minimum Produce version that ApiVersions advertises, although the real minimum is 3.
 
-Kafka does the same. Without version 0, librdkafka concludes that the broker lacks some compression codecs
+Kafka does the same. If version 0 is not advertised, librdkafka concludes that the broker lacks some compression codecs
 (KAFKA-18659).
 """
 
@@ -149,7 +148,7 @@ Kafka does the same. Without version 0, librdkafka concludes that the broker lac
 class ApiSpec(NamedTuple):
     """The description of one API: its key, name, versions and listeners.
 
-    `lowest` and `highest` are the versions served, and `flexible` is the first flexible version. With
+    `lowest` and `highest` bound the range of supported versions, and `flexible` is the first flexible version. With
     `latest_unstable`, the highest version is served only if `unstable.api.versions.enable` is set.
     """
 
@@ -163,7 +162,7 @@ class ApiSpec(NamedTuple):
 
     @property
     def module(self) -> str:
-        """The API's name in snake_case, which is also the name of its modules."""
+        """The API's name in snake_case, which is also the name of the API's Python modules."""
         return "".join(f"_{letter.lower()}" if letter.isupper() else letter for letter in self.name).lstrip("_")
 
     @property

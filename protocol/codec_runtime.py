@@ -1,6 +1,6 @@
 """Runtime support for generated codecs: rare cases of the format, and errors.
 
-These names are the globals of every generated function; see `protocol.compiler`.
+This module's names are the globals of every generated function; see `protocol.compiler`.
 """
 
 from __future__ import annotations
@@ -71,8 +71,8 @@ STRING_ERRORS: Final = "barnabas.java"
 def replace_as_java(error: UnicodeError) -> tuple[str, int]:
     """A codec error handler that replaces invalid UTF-8 with U+FFFD exactly as Java does.
 
-    The difference is that Java replaces an encoded surrogate with one U+FFFD, while Python uses one per byte. Raises
-    DecodeError if the replacements could make the string too long to send back in a response.
+    Java replaces an encoded surrogate with one U+FFFD, while Python uses one per byte. Raises DecodeError if the
+    replacements could make the string too long to send back in a response.
     """
     assert isinstance(error, UnicodeDecodeError)
     data, start = error.object, error.start
@@ -88,7 +88,7 @@ codecs.register_error(STRING_ERRORS, replace_as_java)
 
 
 def read_tag(data: Buffer, position: int, limit: int) -> tuple[int, int, int]:
-    """Reads a tagged field's header. Returns the tag, the end position of the value, and its start position."""
+    """Reads a tagged field's header. Returns (tag, end position of the value, start position of the value)."""
     tag, position = decode_unsigned_varint(data, position)
     size, position = decode_unsigned_varint(data, position)
     if position + size > limit:
@@ -143,8 +143,8 @@ def records_size(records: RecordBytes) -> int:
 def write_records(records: Buffer | list[Buffer], parts: list[Buffer], cuts: list[int]) -> None:
     """Appends record data to `parts`, the list of buffers that an encoder produces.
 
-    Most parts are later joined into one buffer, which copies them. The indexes of parts that must not be copied are
-    added to `cuts`. These are large buffers, and all file ranges, because reading a file may block.
+    Most parts are later joined into one buffer, which copies them. Large buffers must not be copied, and neither must
+    file ranges, because reading a file may block. The indexes of these parts are added to `cuts`.
     """
     for piece in (records,) if isinstance(records, bytes | bytearray | memoryview) else records:
         if len(piece) >= UNCOPIED_BYTES_MIN or not isinstance(piece, bytes | bytearray | memoryview):

@@ -47,7 +47,7 @@ def resolve(cls: type[Message]) -> tuple[ResolvedField, ...]:
 def shared_default(cls: type[Message], name: str) -> Any:
     """Returns the default value of a message's struct field.
 
-    All messages share this one object, and encoders recognize it by identity, so it must not be mutated.
+    All messages share this one object, and encoders recognize it by identity, so the object must not be mutated.
     """
     return next(resolved.default for resolved in resolve(cls) if resolved.name == name)
 
@@ -75,7 +75,7 @@ def holds_records(cls: type[Message]) -> bool:
 def elements_max_of(cls: type[Message]) -> int:
     """Returns the most array elements that a message may have.
 
-    For a request, the limit applies to all its arrays together, and otherwise to each array.
+    In a request, the limit applies to all arrays together. In any other message, it applies to each array separately.
     """
     is_unsliced = cls.SPEC.kind == "request" and holds_records(cls)
     return codec_runtime.ELEMENTS_WITH_RECORDS_MAX if is_unsliced else codec_runtime.ARRAY_LENGTH_MAX
@@ -84,7 +84,8 @@ def elements_max_of(cls: type[Message]) -> int:
 class Source:
     """Builds the source code of one generated function.
 
-    It collects the lines, the globals that they use, and in `run` the fixed-size fields whose code is not emitted yet.
+    It collects the function's lines and the globals that the function uses. `run` holds the fixed-size fields whose
+    code has not been emitted yet.
     """
 
     def __init__(self, cls: type[Message], version: int, *, pauses: bool = False) -> None:
@@ -121,7 +122,7 @@ class Source:
         return f"{stem}_{self._counter}"
 
     def constant(self, stem: str, value: Any) -> str:
-        """Adds `value` to the generated function's globals, and returns its name there."""
+        """Adds `value` to the generated function's globals, and returns the name of the new global variable."""
         name = self.fresh(stem)
         self.names[name] = value
         return name

@@ -46,11 +46,11 @@ class DecoderSource(Source):
         return "\n".join(head + self.lines) + "\n"
 
     def flush(self, prefix: str = "") -> str:
-        """Emits one unpack call that reads all pending fixed-size fields.
+        """Emits one `struct` unpack call for all fixed-size fields that have no code yet.
 
-        The same call can also read one more value after them, such as a length prefix. `prefix` is then that value's
-        `struct` format, and the result is the name of the variable that holds it. Without `prefix`, the result is
-        empty.
+        The call can also read one more value after these fields, such as a length prefix. To request that, pass the
+        value's `struct` format as `prefix`. This method then returns the name of the variable that holds the value, and
+        otherwise an empty string.
         """
         extra = self.fresh("n") if prefix else ""
         run = [*self.run, (prefix, extra)] if prefix else self.run
@@ -184,7 +184,9 @@ class DecoderSource(Source):
 
     @contextmanager
     def nulls(self, path: str, variable: str, n: str, compact: bool, nullable: bool) -> Iterator[None]:
-        """Emits the null check on a length. Code emitted inside the `with` block handles the non-null case."""
+        """Emits code that checks whether the length prefix `n` stands for null. Code emitted inside the `with` block
+        handles the non-null case.
+        """
         with self.block(f"if {n} == 0:" if compact else f"if {n} < 0:"):
             self.line(f"{variable} = None" if nullable else f"fail_null({path!r})")
         with self.block("else:"):

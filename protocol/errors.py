@@ -173,7 +173,9 @@ def error_code(code: int) -> ErrorCode:
 
 
 class ApiError(Exception):
-    """An expected error in a request. The response carries `code`, and `message` if it has a field for it."""
+    """An expected error in a request. The response carries `code`. It also carries `message`, if the response has an
+    error message field.
+    """
 
     def __init__(self, code: ErrorCode, message: str | None = None) -> None:
         super().__init__(code, message)

@@ -1,7 +1,7 @@
 """The client side of the protocol: version negotiation, request framing and response decoding.
 
-A connection starts with ApiVersions. A node that does not support that request's version responds in version 0 with
-UNSUPPORTED_VERSION (KIP-511). Counterpart: NodeApiVersions, RequestHeader, NetworkClient.parseResponse.
+A connection starts with ApiVersions. A node that does not support the version of this ApiVersions request responds in
+version 0 with UNSUPPORTED_VERSION (KIP-511). Counterpart: NodeApiVersions, RequestHeader, NetworkClient.parseResponse.
 """
 
 from __future__ import annotations
@@ -61,7 +61,8 @@ def api_key(request: Message) -> int:
 def first_request() -> ApiVersionsRequest:
     """Returns the ApiVersions request that begins a connection.
 
-    Send it in the newest version. If `wants_oldest` returns True for the response, send it again in the oldest version.
+    Send the request in its newest version. If `wants_oldest` returns True for the response, send the request again in
+    its oldest version.
     """
     # Brokers refuse a version with a plus sign.
     return ApiVersionsRequest(client_software_name=SOFTWARE_NAME, client_software_version=__version__.replace("+", "-"))
@@ -85,7 +86,7 @@ def ranges_of(response: ApiVersionsResponse) -> Ranges:
 
 
 def agreed_version(key: int, ranges: Ranges, newest: int | None = None) -> int:
-    """Returns the newest version that both sides support, up to `newest`."""
+    """Returns the newest version of the API `key` that both this client and the peer support, but at most `newest`."""
     spec = APIS[key]
     lowest, highest = ranges.get(key, (0, -1))
     highest = min(highest, spec.highest_stable if newest is None else newest)
@@ -109,7 +110,7 @@ def frame_request(request: Message, version: int, correlation_id: int, client_id
 def decode_response(key: int, version: int, correlation_id: int, frame: bytes | bytearray) -> Message:
     """Decodes a response frame whose size prefix has been removed.
 
-    Raises DecodeError if it is malformed or has another correlation id.
+    Raises DecodeError if the frame is malformed, or its correlation id differs from `correlation_id`.
     """
     if frame[:5] == _PLAIN_HEADER.pack(correlation_id, 0) and response_header_version(key, version) == 1:
         position = _PLAIN_HEADER.size  # The common case, which avoids copying a long frame.
@@ -124,7 +125,7 @@ def decode_response(key: int, version: int, correlation_id: int, frame: bytes | 
 class ExchangeCodec:
     """Encodes requests and decodes responses for one API, version and client id.
 
-    It is faster than `frame_request` and `decode_response`, because it does their lookups only once.
+    It is faster than `frame_request` and `decode_response`, because it looks up header versions and codecs only once.
     """
 
     def __init__(self, key: int, version: int, client_id: str) -> None:

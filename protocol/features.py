@@ -1,8 +1,8 @@
 """Feature levels: those that Apache Kafka 4.4 knows, those that this node serves, and those that it refuses to run on.
 
-This module has the table of metadata versions with the record versions that each writes, the table of the other
-features, the ranges that a node registers and advertises, and the check of a cluster's finalized levels. A level in
-`FEATURES` is raised only when everything that it promises to clients is served.
+This module has a table of the metadata versions, with the record versions that each one writes, and a table of the
+other features. It also computes the ranges that a node registers and advertises, and checks a cluster's finalized
+levels. Raise a level in `FEATURES` only when Barnabas implements everything that the level promises to clients.
 
 Counterpart: MetadataVersion, Feature, QuorumFeatures, BrokerFeatures (KIP-584, KIP-778, KIP-1022).
 """
@@ -23,7 +23,7 @@ STREAMS_VERSION = "streams.version"
 
 
 class VersionRange(NamedTuple):
-    """A range of levels, both ends included."""
+    """A range of feature levels, both ends included."""
 
     min: int
     max: int
@@ -39,7 +39,9 @@ DISABLED = VersionRange(0, 0)
 
 
 class MetadataVersion(IntEnum):
-    """The levels of metadata.version. A name consists of Kafka's release and its internal version."""
+    """The levels of metadata.version. Each member's name consists of a Kafka release and the internal version (IV)
+    within that release.
+    """
 
     IBP_3_3_IV3 = 7
     IBP_3_4_IV0 = 8
@@ -127,7 +129,7 @@ class MetadataVersion(IntEnum):
 
     @property
     def partition_record_version(self) -> int:
-        """The version of PartitionRecord, and of PartitionChangeRecord as well."""
+        """The version in which PartitionRecord and PartitionChangeRecord are written under this metadata.version."""
         if self.is_elr_supported:
             return 2
         return 1 if self.is_directory_assignment_supported else 0
@@ -181,9 +183,8 @@ class Feature(NamedTuple):
 
     `latest` is the newest production level in Kafka 4.4, and `served` is the highest level that this node supports.
 
-    `bootstrap` and `needs_metadata_version` both map a level to a metadata.version. In `bootstrap`, it is the first
-    version for which that level is the default of a new Kafka cluster. In `needs_metadata_version`, it is the lowest
-    version with which that level may be enabled.
+    `bootstrap` maps each feature level to the first metadata.version in which a new Kafka cluster gets the level by
+    default. `needs_metadata_version` maps a feature level to the lowest metadata.version that allows the level.
     """
 
     name: str
@@ -233,8 +234,9 @@ def supported_features() -> dict[str, VersionRange]:
 
 
 def dependency_problem(name: str, level: int, levels: Mapping[str, int]) -> str | None:
-    """Returns why feature `name` cannot be finalized at `level` together with the other features' `levels`, or None if
-    it can.
+    """Returns why the feature `name` cannot be finalized at `level`, or None if it can.
+
+    `levels` has the levels of the other features. Currently, a level can only require a minimum metadata.version.
     """
     if level == 0:
         return None

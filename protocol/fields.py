@@ -1,10 +1,10 @@
-"""The wire types of message fields, which are the second half of their annotations.
+"""The wire types of message fields, as written in the second half of a field's annotation.
 
     committed_leader_epoch: Annotated[int, Int32("6+", ignorable=True)] = -1
 
 This means an int32 from version 6 on; a version that lacks the field drops it silently, whatever its value. The terms
-are those of Kafka's message specifications (KIP-482 for tags and flexible versions). Version ranges are written as
-there: "0+", "2-7", "4", "none".
+are those of Kafka's message specifications (KIP-482 for tags and flexible versions). Version ranges are written as in
+those specifications: "0+", "2-7", "4", "none".
 """
 
 from __future__ import annotations
@@ -36,10 +36,10 @@ class Versions(NamedTuple):
 class Field(msgspec.Struct, frozen=True):
     """The wire format of one message field.
 
-    `versions` are the message versions that have the field, and `nullable` those in which it may be null. `tag` makes
-    it a tagged field in the versions of `tagged` (by default, all). `ignorable` allows a sender to drop a value that
-    the version cannot carry. `key` marks a field that identifies an element of its array. `compact=False` keeps the old
-    length prefix in flexible versions.
+    `versions` are the message versions that have the field, and `nullable` are the versions in which the field may be
+    null. With `tag`, the field is a tagged field in the versions that `tagged` lists (by default, all). `ignorable`
+    allows a sender to drop a value that the version cannot carry. `key` marks a field that identifies an element of its
+    array. `compact=False` keeps the old length prefix in flexible versions.
     """
 
     versions: str
@@ -61,7 +61,9 @@ class Field(msgspec.Struct, frozen=True):
 
 
 class Fixed(Field, frozen=True):
-    """A field of fixed size. `CODE` is its format character for `struct`, which also checks the range when packing."""
+    """A field of fixed size. `CODE` is its format character for Python's `struct` module. That module also checks the
+    value's range when packing.
+    """
 
     CODE: ClassVar[str]
     SIZE: ClassVar[int]
@@ -120,7 +122,7 @@ class Bytes(Field, frozen=True):
 class Records(Field, frozen=True):
     """A field with record batches, in the wire format of `Bytes`.
 
-    Decoding returns a view of the input, and `encode_parts` encodes it without copying.
+    Decoding returns a view of the input, and `encode_parts` encodes the batches without copying them.
     """
 
 
@@ -137,5 +139,6 @@ class Array(Field, frozen=True):
 class Struct(Field, frozen=True):
     """A nested struct.
 
-    If it is nullable, a marker byte comes first: -1 for null and 1 otherwise (0 and 1 in a tagged field).
+    If the struct is nullable, a marker byte comes first: -1 for null and 1 otherwise. In a tagged field, the marker for
+    null is 0.
     """

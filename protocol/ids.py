@@ -30,7 +30,9 @@ class TopicPartition(NamedTuple):
 
 
 def by_topic(partitions: Iterable[TopicPartition]) -> dict[str, list[int]]:
-    """Groups partitions by topic. The result is sorted, so that equal sets are encoded as equal bytes."""
+    """Groups partitions by topic. The result is sorted, so that the same set of partitions is always encoded as the
+    same bytes.
+    """
     topics: dict[str, list[int]] = {}
     for topic, partition in sorted(partitions):
         topics.setdefault(topic, []).append(partition)

@@ -17,8 +17,8 @@ SCHEMAS_TOPIC: Final = "_schemas"
 SCHEMAS_PRODUCER_ID: Final = 1 << 62
 """The producer id that all schema registries share.
 
-With one id, the broker's check of sequence numbers rejects a registry's write if another registry has written first.
-The id is far above those that clusters assign, which count up from 0.
+Because the id is shared, the broker's check of sequence numbers rejects a registry's write if another registry has
+written first. Clusters assign producer ids from 0 upwards, and this id is far above them.
 """
 
 

@@ -17,8 +17,8 @@ T = TypeVar("T")
 def hash_order(items: Iterable[T], name: Callable[[T], str | int], capacity: int = 16) -> list[T]:
     """Returns the items in a HashMap's iteration order.
 
-    `items` must be in insertion order. `name` returns an item's key as a string, or else the key's Java hash code.
-    `capacity` is the map's initial capacity.
+    `items` must be in insertion order. `name` returns an item's key as a string, or, if the key is not a string, the
+    key's Java hash code. `capacity` is the map's initial capacity.
     """
     entries = list(items)
     size = 1

@@ -1,4 +1,4 @@
-"""Message classes by key, imported on first use so that a node loads only the ones it needs."""
+"""Message classes by key, imported on first use so that a node loads only the classes that it needs."""
 
 from __future__ import annotations
 

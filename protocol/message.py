@@ -1,4 +1,5 @@
-"""The base class of all messages, their specs, and the types of their codecs.
+"""The base class of all messages, the class that holds a message's properties (`MessageSpec`), and the types of the
+generated encoders and decoders.
 
 `protocol.schema` explains how to declare a message, and encodes and decodes it.
 """
@@ -30,7 +31,9 @@ class UnsupportedVersionError(EncodeError):
 
 
 class MessageSpec:
-    """The properties of a message as a whole. `name` is its class name."""
+    """The properties of a message type as a whole, rather than of one field. `name` is the name of the message's
+    class.
+    """
 
     __slots__ = ("flexible", "key", "kind", "latest_unstable", "listeners", "name", "versions")
 
@@ -92,9 +95,9 @@ def coordinator_value(*, key: int, versions: str, flexible: str) -> MessageSpec:
 class Message(msgspec.Struct, kw_only=True, gc=False):
     """Base of every message and of every struct inside one.
 
-    Build messages by keyword; only codecs and fast paths pass fields by position. The cyclic garbage collector is off
-    (`gc=False`), because messages are trees. `unknown_tagged_fields` keeps a newer peer's fields, which are written
-    back when the message is encoded.
+    Build messages by keyword; only codecs and fast paths pass fields by position. Python's cyclic garbage collector
+    does not track messages (`gc=False`), because they contain no reference cycles. `unknown_tagged_fields` keeps a
+    newer peer's fields, which are written back when the message is encoded.
     """
 
     SPEC: ClassVar[MessageSpec]

@@ -3,8 +3,8 @@
     {"leaderId":1,"leaderEpoch":4,"votedId":-1,"votedDirectoryId":"AAAAAAAAAAAAAAAAAAAAAA","data_version":1}
 
 Version 1 goes with KRaft version 1 (KIP-853); version 0 has `clusterId`, `appliedOffset` and `currentVoters` in place
-of the directory id. Kafka's counterpart is `FileQuorumStateStore`. This module only encodes and decodes; the writer
-must sync the file before acting on it.
+of the directory id. Kafka's counterpart is `FileQuorumStateStore`. This module only encodes and decodes; the code that
+writes the file must sync it before acting on the new state.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ def _fields_v1(state: QuorumStateData) -> dict[str, Any]:
 def decode_quorum_state(data: bytes) -> tuple[QuorumStateData, int]:
     """Parses a quorum-state file, and returns the state and the file's version.
 
-    Raises DecodeError if it is malformed.
+    Raises DecodeError if the file is malformed.
     """
     try:
         fields = json.loads(data)

@@ -14,8 +14,8 @@ Nothing is compiled at import. The first use of a (class, version) resolves the 
 extension (`protocol.tables`). Unusual and very large messages, and all messages without the extension, go through
 generated Python functions (`protocol.encoder`, `protocol.decoder`). Tables and functions are cached.
 
-Decoding bytes of any kind yields a message or a DecodeError; it never allocates memory that the data does not justify.
-Encoding what a version cannot carry is an error of the caller: EncodeError. Kafka's counterpart is its message
+Decoding bytes of any kind yields a message or a DecodeError; the memory that it allocates is bounded by the size of the
+data. Encoding what a version cannot carry is an error of the caller: EncodeError. Kafka's counterpart is its message
 generator (`org.apache.kafka.message`); KIP-482 brought flexible versions.
 """
 
@@ -120,9 +120,9 @@ M = TypeVar("M", bound=Message)
 
 
 JOINED_AT_ONCE: Final = 1000
-"""How many encoded pieces are joined between two yields to the event loop.
+"""How many of an encoder's output buffers are joined between two yields to the event loop.
 
-A long message may have hundreds of thousands.
+A long message may have hundreds of thousands of buffers.
 """
 BYTES_AT_ONCE: Final = 64 * 1024
 ELEMENTS_AT_ONCE: Final = 5000

@@ -1,8 +1,9 @@
 """Describes messages as tables for the C extension, which encodes and decodes them several times faster than Python.
 
-The C code (`protocol/native/decode.c` and `encode.c`) handles only well-formed messages, and decodes no unknown
-tagged fields. For anything else it returns None, and the generated codecs produce the result or the error. They also do
-all the work if the extension is missing. `tests/unit/protocol/test_tables.py` checks that both agree.
+The C code (`protocol/native/decode.c` and `encode.c`) handles only well-formed messages, and decodes no unknown tagged
+fields. For anything else, the C code returns None, and the generated Python codecs produce the result or the error. The
+Python codecs also do all the work if the extension is missing. `tests/unit/protocol/test_tables.py` checks that both
+agree.
 """
 
 from __future__ import annotations
@@ -19,11 +20,15 @@ if TYPE_CHECKING:
     from protocol.native._native import Table
 
 ERROR_CODE: Final = "error_code"
-"""The name of the fields that the error metrics count in a response, whether at the top level or in nested arrays."""
+"""The name of the response fields that the error metrics count. These fields may be at the top level or in nested
+arrays.
+"""
 
 
 class ValueType(IntEnum):
-    """The type of a field in a codec table. The numbers must match those in table.c, as must those of `Presence`."""
+    """The type of a field in a codec table. The numbers of this enum and of `Presence` must match the numbers in
+    table.c.
+    """
 
     BOOL, SIGNED, UNSIGNED, FLOAT, UUID, STRING, BYTES, RECORDS, STRUCT = range(9)
 

@@ -23,7 +23,8 @@ FOLLOWER_REPLICAS: Final = "follower.replication.throttled.replicas"
 REPLICAS: Final = (LEADER_REPLICAS, FOLLOWER_REPLICAS)
 MARK: Final = "0:2147483647"
 KEEPS_RATES: Final = "2147483647:"
-"""The prefix of a list entry which says that a broker's throttle rates were set by a user and must be kept.
+"""The prefix of a special entry in a topic's list of throttled replicas. The entry says that a broker's throttle rates
+were set by a user and must be kept.
 
 The broker's id follows.
 """
@@ -45,7 +46,8 @@ class ThrottledReplicas(NamedTuple):
 
     @property
     def brokers(self) -> set[int]:
-        """The ids of the listed brokers, except those whose throttle rates a user has set.
+        """The ids of the brokers in the topic's lists of throttled replicas. A broker is left out if a user has set its
+        throttle rates.
 
         Empty if the lists are wildcards.
         """

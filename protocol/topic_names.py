@@ -1,6 +1,7 @@
 """Validates topic names.
 
-Two topics may not have names that differ only in '.' versus '_', because these look the same in metric names.
+Two topics may not have names that differ only in '.' versus '_', because the two characters look the same in metric
+names.
 
 If the file system ignores letter case, as on most Macs, two names may also not differ only in case. `orders` and
 `Orders` would share their folders there. Kafka has no such check. Counterpart: Topic.
@@ -25,7 +26,7 @@ _LEGAL = re.compile(r"[a-zA-Z0-9._-]+")
 def topic_name_problem(name: str) -> str | None:
     """Returns why a topic cannot have this name, or None if it can.
 
-    The text begins like Kafka's message, which programs look for.
+    The text begins with the same words as Kafka's error message, because programs search for those words.
     """
     if not name:
         reason = "it is empty"

@@ -1,6 +1,6 @@
 """Encodes and decodes messages that have an int16 version prefix.
 
-These are the subscriptions and assignments inside group requests, the principals inside Envelope, the values of
+Such messages are the subscriptions and assignments inside group requests, the principals inside Envelope, the values of
 transaction markers, and producer snapshots.
 """
 

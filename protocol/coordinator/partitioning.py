@@ -34,7 +34,10 @@ def java_string_hash(text: str) -> int:
 
 
 class _PartitionCache(dict[str, int]):
-    """The partitions of recently used ids. Every request to a coordinator needs one, and a hit runs no Python code."""
+    """Caches the internal topic's partition number for recently used group ids or transactional ids.
+
+    Every request to a coordinator needs this lookup, and a cache hit runs no Python code.
+    """
 
     def __init__(self, partitions: int) -> None:
         self._partitions = partitions
@@ -51,7 +54,9 @@ class _PartitionCache(dict[str, int]):
 
 @lru_cache(maxsize=4)
 def partitioner(partitions: int) -> Callable[[str], int]:
-    """Returns `partition_for` for a topic with this many partitions."""
+    """Returns a caching function that maps an id to its partition, as `partition_for` does, for a topic with this many
+    partitions.
+    """
     return _PartitionCache(partitions).__getitem__
 
 
@@ -66,7 +71,7 @@ def partition_for(key: str, partitions: int) -> int:
 def table_position(key: str) -> int:
     """Returns a sort key that orders ids as Kafka's coordinators iterate over them (TimelineHashMap).
 
-    Kafka's hash map computes this same number, and uses its highest bits as the id's slot. Sorting by it therefore
-    gives Kafka's order at any map size. Only ids that share a slot may come in a different order.
+    Kafka's hash map computes this same number, and uses its highest bits as the id's slot. Sorting by the number
+    therefore gives Kafka's order at any map size. Only ids that share a slot may come in a different order.
     """
     return java_string_hash(key) * _FIBONACCI % 2**64

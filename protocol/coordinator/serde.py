@@ -3,8 +3,8 @@
     key      record type int16 | body in version 0
     value    version int16 | body            a missing value deletes the key (a tombstone)
 
-Each topic has a key space of its own. A type or version that this software does not know is not corruption: newer
-software may have written it, and the topic's reader decides whether to skip the record. Kafka's counterparts are
+Each topic numbers its record types independently. A type or version that this software does not know is not corruption:
+newer software may have written it, and the topic's reader decides whether to skip the record. Kafka's counterparts are
 `CoordinatorRecordSerde` and the generated `CoordinatorRecordType`s.
 """
 

@@ -1,4 +1,4 @@
-"""Whether a broker has applied its cluster file.
+"""Whether a broker has applied its cluster file, which is the input of `barnabas apply`.
 
 A broker returns this status if a DescribeConfigs request names only `APPLY_STATUS_KEY`.
 """
@@ -34,9 +34,13 @@ class ApplyStatus(msgspec.Struct, frozen=True, kw_only=True):
     broker: int
     state: ApplyState
     age_ms: int = 0
-    """How long the cluster file has been in its current state."""
+    """How long the broker's cluster file (the input of `barnabas apply`) has been in its current `ApplyState`."""
     is_new_cluster: bool = False
-    """Whether the cluster is new, and is still waiting for the cluster file to be applied."""
+    """Whether the cluster is new, and is still waiting for its cluster file (the input of `barnabas apply`) to be
+    applied.
+    """
     file: str = ""
-    """The path of the cluster file. Like `reason`, it is shown only to users who may read the broker's settings."""
+    """The path of the cluster file (the input of `barnabas apply`). Like `reason`, it is shown only to users who may
+    read the broker's settings.
+    """
     reason: str = ""

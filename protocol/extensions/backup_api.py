@@ -4,8 +4,8 @@ It was first used for backups, and now also carries other calls. On a broker's l
 which is a tagged struct in MessagePack. `broker/api/handlers/barnabas_backup.py` chooses the handler by the tag. A
 broker advertises the API only to the client ids in `protocol/apis.py`.
 
-On a controller's listener, the request and the response each carry their sender's restore generation
-(`broker/network/generations.py`).
+On a controller's listener, the request and the response each carry their sender's restore generation. This id keeps the
+nodes of a restored cluster apart from other nodes (`broker/network/generations.py`).
 """
 
 from __future__ import annotations

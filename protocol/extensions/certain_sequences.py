@@ -1,6 +1,6 @@
 """A tagged field of DescribeProducers that tells a follower which producer sequence numbers it can trust.
 
-Kafka's response lists the last batch that the leader has of each producer. That may not be the producer's real last
+For each producer, Kafka's response lists the last batch that the leader has. That may not be the producer's real last
 batch: if the leader has itself recently copied a compacted log, a later batch may have been compacted away. A sequence
 number is *certain* if the leader can rule that out.
 
@@ -32,7 +32,7 @@ def read_certain_sequences(
     """Returns (producer epoch, last sequence number) by producer id, from a leader's DescribeProducers result.
 
     A producer is included only if the leader is certain that it knows the producer's last batch. The result is empty if
-    the response lacks the private tag, or is from another leader epoch.
+    the response lacks Barnabas's tagged field `CERTAIN_SEQUENCES`, or is not from `leader_epoch`.
     """
     tag = decode_tag(result, Tag.CERTAIN_SEQUENCES, CertainSequences)
     if tag is None or tag.leader_epoch != leader_epoch:

@@ -26,20 +26,25 @@ class ClientListener(msgspec.Struct, frozen=True):
     checks_host: bool = True
     """Whether clients should verify the listener's host name. False if the operator has turned that off."""
     takes_passwords: bool = True
-    """Whether an application can still log in with only TLS and a SCRAM-SHA-512 password."""
+    """Whether an application can log in on this listener over TLS with a SCRAM-SHA-512 password, without a client
+    certificate.
+    """
 
 
 class RegistryStatus(msgspec.Struct, frozen=True):
     port: int
     has_tls: bool = True
     is_customized: bool = False
-    """Whether the schema registry has its own connection settings: a different certificate or network interface than
-    its node, or a requirement for client certificates."""
+    """Whether the schema registry has connection settings of its own.
+
+    That is the case if the registry requires client certificates, or if its certificate or network interface differs
+    from the node's.
+    """
     is_running: bool = False
     is_failing: bool = False
-    """Whether the schema registry failed its last health check, or its last process failed."""
+    """Whether the schema registry failed its last health check, or the registry's most recent process failed."""
     checked_ago_s: float | None = None
-    """The seconds since the schema registry's last health check, whoever requested it."""
+    """The seconds since the schema registry's last health check, no matter who requested the check."""
 
 
 class ClientAccess(msgspec.Struct, frozen=True):

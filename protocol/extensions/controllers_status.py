@@ -1,7 +1,7 @@
 """A DescribeConfigs key for the ids of the registered controllers, as JSON.
 
-DescribeQuorum cannot provide them, because a controller that is not a voter looks like a broker there. A broker returns
-the entry only if the request names this key.
+DescribeQuorum cannot provide these ids, because its response does not distinguish a non-voting controller from a
+broker. A broker returns the entry only if the request names this key.
 """
 
 from typing import Final

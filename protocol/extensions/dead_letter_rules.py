@@ -10,6 +10,6 @@ from typing import Final
 DEAD_LETTER_RULES_KEY: Final = "barnabas.dead.letter.rules"
 """The DescribeConfigs key that returns the broker's settings for dead letter topics.
 
-These are the topics' name prefix, and whether they are created automatically. The key must be the only one in the
-request, and needs no ACL.
+There are two: the prefix of the topics' names, and whether the topics are created automatically. The key must be the
+only one in the request, and needs no ACL.
 """

@@ -17,7 +17,7 @@ REPAIR_ARCHIVE_PREFIX: Final = "fsck-"
 BACKUP_STORE: Final = "backup-store"
 TIERED_STORE: Final = "tiered-store"
 TIERED_STORE_ID_PREFIX: Final = ".barnabas-store-"
-"""The name prefix of the object that identifies an object store used for tiered storage.
+"""The name prefix of the marker file that identifies the object store of tiered storage.
 
 The cluster id follows the prefix.
 """
@@ -36,10 +36,12 @@ REPLACED_SEGMENT_SUFFIX: Final = "replaced.deleted"
 COMMITTED_METADATA_END: Final = ".barnabas-committed"
 """The file in the metadata log's folder that stores a lower bound of the committed offset.
 
-Its name sorts first, so rsync copies it before the log segments. A copy of the folder then has all records below the
-stored offset.
+Its name sorts first, so rsync copies it before the log segments. So a copy that rsync makes of the folder has all
+records below the stored offset.
 """
 REMOVED_TOMBSTONES: Final = "barnabas-removed-tombstones"
 LEFTOVER_PREFIX: Final = "leftover-"
 BACKUP_MOVED: Final = "moved-to"
-"""The object that a cluster leaves in its old backup location when the backup moves. It holds the new URL."""
+"""The name of the file that a cluster leaves in its old backup location when the backup moves. The file holds the
+backup's new URL.
+"""

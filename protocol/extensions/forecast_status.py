@@ -31,14 +31,14 @@ class CertificateExpiry(msgspec.Struct, frozen=True):
 
     @property
     def overdue_ms(self) -> int:
-        """The time by which the certificate should have been renewed."""
+        """The deadline for renewing the certificate. After this time, the renewal is overdue."""
         return self.expires_ms - choose_warning_ms(self.lifetime_ms)
 
 
 class ForecastStatus(msgspec.Struct, frozen=True):
     certificates: list[CertificateExpiry] = []
     full_in_s: dict[str, float | None] = {}
-    """The seconds until each log directory's disk is full, or None if it is not filling up.
+    """The seconds until each log directory's disk is full, or None for a disk that is not filling up.
 
     Directories with less than a day of samples are omitted.
     """

@@ -1,7 +1,7 @@
 """Tagged fields of ListGroups that report the groups whose unread records have waited too long.
 
-If a request has a `LagQuery` in the tag GROUP_BACKLOGS, the response has a list of `Backlog` in the same tag. A
-coordinator uses the tag WATCHED_GROUPS to give another broker a copy of its `WatchedShards`.
+If a request has a `LagQuery` in the tag GROUP_BACKLOGS, the response has a list of `Backlog` in the same tag. A group
+coordinator uses the tag WATCHED_GROUPS to give another broker a copy of the lag monitor's state (`WatchedShards`).
 """
 
 from __future__ import annotations
@@ -21,12 +21,12 @@ It is a broker setting that a group can override.
 class BacklogKind(StrEnum):
     """Why a group's unread records have waited too long.
 
-    Each value is also a kind of `doctor` finding. If a group's partitions have different values, the one that is
-    declared last in this enum applies to the group.
+    `barnabas doctor` uses each value as the kind of a finding. A group's partitions may have different values. The
+    group as a whole then gets the value that is declared last in this enum.
     """
 
     UNDECIDED = "undecided"
-    """The coordinator has too few samples to rule out a problem."""
+    """The group coordinator has too few samples of the group's lag to rule out a problem."""
     TOO_SLOW = "group-too-slow"
     QUEUE_TOO_SLOW = "queue-too-slow"
     WITHOUT_COMMIT = "group-without-commit"
@@ -46,16 +46,18 @@ class Backlog(msgspec.Struct, frozen=True):
 
 
 class Stall(msgspec.Struct, frozen=True):
-    """A place where a group is stuck: the record at its committed offset has waited for longer than the limit."""
+    """Describes a partition in which a consumer group is stuck: the record at the committed offset has stayed unread
+    for longer than the limit.
+    """
 
     offset: int
     has_commit: bool
     found_ms: int
     waited_s: float
-    """How long the record had waited at `found_ms`, when the stall was detected."""
+    """How long the group's next record had been unread when the stall was detected, at `found_ms`."""
 
     def measure_wait_s(self, now_ms: int) -> float:
-        """Returns how long the record has waited by `now_ms`.
+        """Returns how long the stuck group's next record has been unread at the time `now_ms`.
 
         The result is at least `waited_s`, even if `now_ms` is earlier than `found_ms`. That can happen on another
         machine or after a reboot, and a clock that is behind must not make the stall look resolved.
@@ -67,7 +69,9 @@ class WatchedTopic(msgspec.Struct, frozen=True, omit_defaults=True):
     topic_id: str
     is_steady: bool = False
     stalls: dict[int, Stall] = {}
-    """The partitions of this topic in which the group is stuck, each with the details."""
+    """The partitions of this topic in which the group is stuck, as a map from partition number to the stall's
+    details.
+    """
     has_own_members: bool = False
     """Whether only some of the group's members subscribe to the topic, and this has been so for a long time.
 

@@ -1,4 +1,4 @@
-"""A tagged field of ListGroups that reports consumer lag as time.
+"""A tagged field of ListGroups that reports consumer lag in seconds rather than in records.
 
 The request carries a `LagQuery`, and the response a list of `GroupLag`.
 """
@@ -13,7 +13,8 @@ import msgspec
 class Progress(StrEnum):
     """Whether a group keeps up with its input.
 
-    If a group's partitions have different values, the one that is declared last in this enum applies to the group.
+    A group's partitions may have different values. The group as a whole then gets the value that is declared last in
+    this enum.
     """
 
     NO_MEMBERS = "no members"
@@ -31,21 +32,25 @@ class Progress(StrEnum):
 
 class LagQuery(msgspec.Struct, frozen=True):
     group: str | None = None
-    """The group to report, with details for each partition. None requests all groups, without those details."""
+    """The group to report, with details for each partition. None requests only a summary of each group."""
     reads_all_kinds: bool = False
-    """Whether the sender can decode backlog kinds that it does not know (see `later_kinds.py`)."""
+    """Whether the client accepts `BacklogKind` values that it does not know. If not, the broker sends only the values
+    that release 0.5 knows (see `later_kinds.py`).
+    """
 
 
 class Age(msgspec.Struct, frozen=True, gc=False):
     seconds: float
     is_lower_bound: bool = False
-    """Whether the true age may be greater, because the period began before the coordinator's first sample."""
+    """Whether the true age may be greater, for example because the measured period began before the group coordinator
+    first sampled the lag.
+    """
 
 
 class TimeLag(msgspec.Struct, frozen=True, gc=False):
     progress: Progress
     waited: Age | None
-    """How long the oldest unread record has waited; None without a current sample."""
+    """How long the group's oldest unread record has been waiting. None if there is no current sample of the lag."""
     moved: Age
     """The time since the committed offset last changed."""
     retention_used: float = 0.0
@@ -61,12 +66,15 @@ class GroupLag(msgspec.Struct, kw_only=True, omit_defaults=True):
     slowest: str
     """The name of the group's slowest partition, whose progress is reported for the whole group."""
     expiring: str
-    """The partition with the highest `retention_used`."""
+    """The name of the partition whose unread records are closest to deletion by retention (the highest
+    `retention_used`).
+    """
     unmeasured: str | None = None
-    """The name of a partition that the group reads, but whose lag could not be sampled several times in a row."""
+    """A partition of the group whose lag could not be sampled several times in a row. None if there is none."""
     has_verdict: bool = False
-    """Whether the coordinator reports a `Backlog` if the group's records wait too long.
+    """Whether the group coordinator itself judges the group's lag. If so, it reports a `Backlog` when the group's
+    records have been unread for too long.
 
-    If False, the client has to judge that itself, from the lag.
+    If False, the client must make that judgement from the lag.
     """
     partitions: dict[str, TimeLag] = {}

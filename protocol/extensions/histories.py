@@ -4,8 +4,8 @@ Metadata logs can diverge, for example after disks were restored. `barnabas keep
 log, and each such choice starts a new history. The chosen log continues in a new range of offsets. The range encodes
 how often the command has been used, and whose log was kept.
 
-So a quorum member can tell from any offset that its leader sends whether the leader has another history. No message or
-record needs a new field.
+So any offset that the leader sends shows a quorum member whether the leader's history differs from the member's own. No
+message or record needs a new field.
 """
 
 from __future__ import annotations
@@ -13,8 +13,11 @@ from __future__ import annotations
 from typing import Final
 
 HISTORY_OFFSETS: Final = 1 << 40
-"""The size of one range of metadata offsets. Each `barnabas keep-history` moves the metadata log to a new range. One
-range is large enough for a thousand restores from backup."""
+"""The size of one range of metadata log offsets.
+
+Each run of `barnabas keep-history`, which chooses between diverged metadata logs, moves the chosen log to a new range.
+One range is large enough for a thousand restores from backup.
+"""
 _RANGES_PER_CHOICE: Final = 16
 
 
@@ -27,7 +30,8 @@ def count_choices(offset: int) -> int:
 
 
 def compute_next_start(end_offset: int, node_rank: int) -> int:
-    """Returns the offset at which a metadata log continues after `barnabas keep-history` has chosen it.
+    """Returns the offset at which a metadata log continues after the operator has chosen it among diverged logs, with
+    `barnabas keep-history`.
 
     The operator might run the command on two nodes, so that each keeps its own log. The two nodes have different values
     of `node_rank`, so their logs continue in different offset ranges, and can be told apart.

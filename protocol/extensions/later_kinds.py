@@ -52,9 +52,9 @@ def downgrade_refusals(refusals: Iterable[Refusal]) -> list[Refusal]:
 
 
 def downgrade_backlogs(backlogs: Iterable[Backlog]) -> list[Backlog]:
-    """Replaces the backlog kinds that release 0.5 does not know with UNDECIDED.
+    """Replaces each `BacklogKind` that is newer than release 0.5 with UNDECIDED, so that old clients can decode it.
 
-    Dropping these rows instead would be wrong: `doctor --watch` of release 0.5 would announce that the group's problem
-    is resolved.
+    Dropping these backlogs instead would be wrong: `doctor --watch` of release 0.5 would announce that the group's
+    problem is resolved.
     """
     return [each if each.kind in _BACKLOGS_OF_0_5 else replace(each, kind=BacklogKind.UNDECIDED) for each in backlogs]

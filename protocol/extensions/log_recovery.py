@@ -12,7 +12,8 @@ import msgspec
 from protocol.ids import Uuid
 
 LOG_RECOVERY_FEATURE: Final = "barnabas.log.recovery"
-"""The feature name that a broker lists in its registration to show that it supports log recovery.
+"""The feature name that a broker lists in its registration to show that it supports Barnabas's recovery from the loss
+of unsynced records.
 
 Any controller stores the name with the registration. The feature never gets a finalized level.
 """
@@ -24,14 +25,16 @@ The entry exists only while there is something to report.
 UNKNOWN: Final = -1
 REPORTED_EPOCHS_MAX: Final = 8
 LOSSES_MAX: Final = 8
-"""How many `Loss` entries are kept for each partition.
+"""How many `Loss` entries (leader elections that may have lost records) are kept for each partition.
 
-Older ones can be dropped, because the coordinators have processed them long ago.
+Older entries can be dropped, because the coordinators processed them long ago.
 """
 
 
 class IntactLogs(msgspec.Struct, frozen=True, array_like=True):
-    """A broker's logs that are proven to have lost no acknowledged record since its registration in `broker_epoch`."""
+    """The logs of a restarted broker that are proven to have lost no acknowledged record. `broker_epoch` identifies the
+    broker's earlier registration, from which the proof starts.
+    """
 
     broker_epoch: int
     partitions: dict[Uuid, frozenset[int]]
@@ -51,8 +54,8 @@ class LogReport(msgspec.Struct, frozen=True, array_like=True, gc=False):
     epochs: tuple[tuple[int, int], ...] = ()
     """The log's last leader epochs with their start offsets, oldest first."""
     suspect_end: int = UNKNOWN
-    """An estimate of the log's true end offset, if offsets or epochs in its unsynced part look damaged. Otherwise
-    UNKNOWN.
+    """An estimate of the log's true end offset, for a log whose unsynced part seems to have damaged offsets or epochs.
+    The value is UNKNOWN for any other log.
 
     Damage can make the offsets jump ahead. So the estimate is the log end offset minus the gap in the offsets before
     the last batch.
@@ -61,15 +64,16 @@ class LogReport(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 class LogReports(msgspec.Struct, frozen=True, array_like=True):
     time_ms: int
-    """The broker's wall-clock time. In case the clock was set back, it is never earlier than the last record in the
-    broker's coordinator logs."""
+    """The broker's wall-clock time. The clock may have been set back, so the value is raised to at least the time of
+    the last record in the broker's coordinator logs.
+    """
     logs: list[LogReport]
 
 
 class Candidate(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """A replica that once had all acknowledged records.
 
-    Barnabas may elect it as leader, although Kafka's rules would not.
+    The replica has left the ISR and ELR, so Kafka's rules would not elect it as leader. Barnabas still may.
     """
 
     broker_id: int
@@ -81,15 +85,15 @@ class Candidate(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class PendingElection(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The replicas that a partition's next leader election must consider. It is stored in the partition's metadata
-    record.
+    """The replicas that a partition's next leader election must consider. This struct is stored in the partition's
+    metadata record.
 
-    The controller keeps it for as long as the partition acknowledges no writes. Any PartitionChangeRecord without this
-    field clears it, such as one written by Apache Kafka.
+    The controller keeps the struct for as long as the partition acknowledges no writes. A PartitionChangeRecord that
+    lacks the struct clears it. For example, every such record from Apache Kafka does.
     """
 
     last_isr: tuple[int, ...] = ()
-    """The ISR when the partition lost its leader, with that leader first."""
+    """The ISR at the moment when the partition lost its leader. The former leader comes first."""
     candidates: tuple[Candidate, ...] = ()
     is_chosen: bool = False
     """Whether the operator has chosen the replica to elect, with `barnabas keep-history`. The other replicas are then
@@ -99,7 +103,7 @@ class PendingElection(msgspec.Struct, frozen=True, array_like=True, gc=False):
 class Loss(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """A leader election after which acknowledged records may be missing.
 
-    The new leader continued at `end_offset`, which is UNKNOWN until the leader has reported it.
+    `end_offset` is where the new leader's log ended at the election. It is UNKNOWN until the leader has reported it.
     """
 
     leader_epoch: int
@@ -109,6 +113,8 @@ class Loss(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 class RecoveryStatus(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     adjustments: str = ""
-    """The log message in which the broker described what it adjusted after losing records."""
+    """A text that counts the corrections which the broker made after a recent loss of records, such as offsets that
+    were moved back. Empty if there were none.
+    """
     end_offsets: dict[str, int] = {}
     """The log end offsets of the broker's replicas, for some of the partitions that have no leader."""

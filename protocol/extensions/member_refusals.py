@@ -1,7 +1,7 @@
 """The causes for which a group rejects a member, and what to change for each.
 
 The node's log, `explain group` and `doctor` all use these texts. A broker sends a cause as a string, so a later release
-can add some.
+can add causes.
 """
 
 from __future__ import annotations
@@ -92,7 +92,9 @@ _OF_LATER_RELEASE: Final = ("{cause} {name} {detail}", "the log of the group's c
 
 
 def find_member_cause(key: RefusalKey) -> str | None:
-    """Returns the `MemberCause` of a refusal that concerns a group member, or None for any other refusal."""
+    """Returns the `MemberCause` for which a group rejected a member, or None if `key` describes another kind of
+    rejected request.
+    """
     if key.error is ErrorCode.INVALID_SESSION_TIMEOUT:  # Earlier releases report it, with the kind INVALID.
         return MemberCause.SESSION_TIMEOUT
     return key.cause if key.kind is RefusalKind.MEMBER else None

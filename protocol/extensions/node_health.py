@@ -1,8 +1,9 @@
-"""The health of a broker's disks and its peers' listeners, and which broker the controller judges to be impaired.
+"""The health of a broker's disks and of its peers' listeners. From these reports, the controller decides which broker
+is impaired.
 
-A broker sends its `HealthReport` in each heartbeat. If any broker is impaired, the response names one, preferably the
-sender. Tools read both the report and the impaired broker with a DescribeConfigs request that names
-`HEALTH_STATUS_KEY`.
+A broker sends its `HealthReport` in each heartbeat. If any broker is impaired, the heartbeat response names one
+impaired broker, preferably the heartbeat's sender. Tools read both the report and the impaired broker with a
+DescribeConfigs request that names `HEALTH_STATUS_KEY`.
 """
 
 from __future__ import annotations
@@ -45,9 +46,9 @@ class DiskHealth(msgspec.Struct, frozen=True, omit_defaults=True):
     def is_hung(self, after_ms: int = FAULT_AFTER_MS) -> bool:
         """Whether the disk counts as hung.
 
-        It does if a write or sync is pending, and no sync has finished for `after_ms`. If other syncs are still
-        finishing, the pending one must be several times older than `after_ms`. It may just be slow, for example because
-        it has a gigabyte to write.
+        The disk is hung if a write or sync is pending, and no sync has finished for `after_ms`. While other syncs still
+        finish, the limit for the pending operation is several times `after_ms`. That operation may just be slow, for
+        example because it has a gigabyte to write.
         """
         return self.stalled_ms >= after_ms or self.pending_ms >= _BUSY_DISK_FACTOR * after_ms
 
@@ -102,8 +103,8 @@ class HealthStatus(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 def find_listeners_lost_by_all(reports: Iterable[HealthReport]) -> set[str]:
-    """Returns the names of the client listeners that are unreachable on every node where they were probed. Listeners
-    that were probed on only one node are left out.
+    """Returns the names of the client listeners that are unreachable on every node where they were probed by a peer.
+    Listeners that were probed on only one node are left out.
 
     The likely cause is a firewall that admits only applications. So such a listener does not show that any node is
     faulty.
@@ -117,7 +118,7 @@ def find_listeners_lost_by_all(reports: Iterable[HealthReport]) -> set[str]:
 
 
 def without_listeners_lost_by_all(reports: Mapping[int, HealthReport]) -> dict[int, HealthReport]:
-    """Returns the reports without the probes of client listeners that are unreachable on every node.
+    """Returns copies of the health reports that leave out the client listeners which are unreachable on every node.
 
     Such a listener is probably behind a firewall, and does not show that any node is faulty.
     """

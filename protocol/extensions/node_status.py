@@ -1,4 +1,5 @@
-"""The table of a node's statuses: the private keys of DescribeConfigs for a broker.
+"""The table of a node's statuses. A status is a value that a broker returns under a Barnabas-specific DescribeConfigs
+key.
 
 The handler (`broker/api/handlers/node_status.py`), the collector of `doctor` and this package's README.md read this
 table. `broker/node/status_sources.py` says where each value comes from. A status of type `str` is sent unchanged, and
@@ -43,7 +44,7 @@ T = TypeVar("T")
 
 
 class Selection(Enum):
-    """Which DescribeConfigs requests return a status.
+    """Says which DescribeConfigs requests get a broker's status entry in their response.
 
     The values of this enum appear verbatim in the manual, like those of `Access` and `Overflow`.
     """
@@ -54,7 +55,9 @@ class Selection(Enum):
 
 
 class Access(Enum):
-    """The permissions on the cluster that a caller needs in order to read a status."""
+    """The permissions on the cluster that a caller needs in order to read a broker's status entry with
+    DescribeConfigs.
+    """
 
     ANYONE = "none"
     DESCRIBE = "DescribeConfigs, or Describe as the only key"
@@ -63,7 +66,7 @@ class Access(Enum):
 
 
 class Overflow(Enum):
-    """What happens to a value that does not fit into one string of Kafka's protocol."""
+    """What a broker does with a status entry in DescribeConfigs that is too long for one string of Kafka's protocol."""
 
     CUT_TEXT = "is cut"
     DROP_LAST_ROWS = "loses its last rows"
@@ -72,14 +75,17 @@ class Overflow(Enum):
 
 @dataclass(frozen=True)
 class Details(Generic[T]):
-    """A part of a status that only callers with an additional permission may see."""
+    """The part of a broker's status entry in DescribeConfigs that only callers with an additional permission may
+    see.
+    """
 
     description: str
     access: Access
     remove: Callable[[T], T] | None
-    """A function that removes the restricted part from the status, for callers without the permission.
+    """A function that returns a broker's status without its restricted part, for callers who lack the permission to see
+    that part.
 
-    If there is no such function, these callers get `null` instead of the status.
+    If this field is None, these callers get `null` instead of the status.
     """
 
 
@@ -297,8 +303,8 @@ START_SCRUB: Final = Status(
 REMOTE_CALLS: Final[tuple[Status[Any], ...]] = (DEAD_LETTER_RULES, TIERED_PARTITIONS, VERIFY_TIERED, START_SCRUB)
 """The DescribeConfigs keys that act as remote calls instead of just returning a status.
 
-The handler has separate code for each. They remain for compatibility with earlier releases; a new remote call belongs
-in the private API (`backup_api.py`).
+The handler has separate code for each key. These keys remain for compatibility with earlier releases; a new remote call
+belongs in the private API (`backup_api.py`).
 """
 
 

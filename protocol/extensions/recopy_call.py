@@ -1,7 +1,8 @@
-"""The private API call behind `barnabas cluster keep-replica`, which resolves replicas with different records.
+"""The private API call behind `barnabas cluster keep-replica`, which repairs a partition whose replicas have different
+records.
 
-The call makes a follower copy its log again from the chosen leader, and makes the leader save the records that tiered
-storage lacks.
+The call makes a follower copy its whole log again from the leader that the operator has chosen. It also makes that
+leader save the records that tiered storage lacks.
 
 The command repeats the call to learn the progress. Each copy is tied to one leader epoch, so an old or repeated call
 never copies from a leader that the operator has not chosen.
@@ -27,18 +28,20 @@ class RecopyLog(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     leader_id: int
     leader_epoch: int
     starts: bool = False
-    """Whether to start copying the log.
+    """Whether the follower should start to copy its log again from the leader.
 
     Nothing is started if a copy for this leader epoch is already running or done.
     """
     is_chosen: bool = False
     """Whether the operator has chosen to keep the current leader's records.
 
-    Any broker may be sent this flag. On the leader, together with `starts`, it also makes the leader compare its log
-    with the segments in tiered storage.
+    The flag may be sent to any broker. If the leader gets both this flag and `starts`, it also compares its log with
+    the segments in tiered storage.
     """
     discards: bool = False
-    """Whether the operator gave `--discard`. Brokers read this only through the two `lets_...` properties."""
+    """Whether the operator gave `--discard` to `barnabas cluster keep-replica`. Brokers read this only through
+    `lets_reassignment_delete_log` and `lets_leader_skip_saving`.
+    """
 
     @property
     def lets_reassignment_delete_log(self) -> bool:
@@ -47,8 +50,9 @@ class RecopyLog(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
     @property
     def lets_leader_skip_saving(self) -> bool:
-        """Whether the leader may skip saving the records that tiered storage lacks, if its disk has no room for
-        them."""
+        """Whether the leader may skip saving a copy of the records that tiered storage lacks. This matters only if the
+        leader's disk has no room for the copy.
+        """
         return self.discards and self.is_chosen
 
 
@@ -62,11 +66,11 @@ class RecopyState(StrEnum):
 class RecopyReply(msgspec.Struct, frozen=True, kw_only=True):
     state: str = RecopyState.IDLE
     problem: str | None = None
-    """Why the copy has failed, or why it cannot start at the moment."""
+    """Why copying the leader's log has failed, or why it cannot start at the moment."""
     log_dir: str = ""
     size_bytes: int = 0
     usable_bytes: int | None = None
-    """The space in `log_dir` that a copy may use; None if it is unknown."""
+    """The space in `log_dir` that a new copy of the partition's log may use; None if it is unknown."""
     copied_bytes: int = 0
     stray_path: str | None = None
     """Where the replaced data was saved: a follower's old log, or the records that a leader has set aside.
@@ -76,7 +80,9 @@ class RecopyReply(msgspec.Struct, frozen=True, kw_only=True):
     is_tiered: bool = False
     has_backup: bool = False
     stores_choices: bool = False
-    """Whether the broker supports `is_chosen` and `discards`. Release 0.6 ignores both, and leaves this False."""
+    """Whether the broker supports the fields `is_chosen` and `discards` of the `RecopyLog` call. Release 0.6 ignores
+    both, and leaves this False.
+    """
     wrong_offsets: tuple[OffsetRange, ...] = ()
     """The offset ranges in which tiered storage has different records than the leader."""
     unchecked_offsets: tuple[OffsetRange, ...] = ()

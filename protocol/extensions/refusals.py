@@ -19,7 +19,7 @@ REFUSALS_KEY: Final = "barnabas.refusals.status"
 The value is null unless the caller has Alter on the cluster.
 """
 NAME_CHARACTERS_MAX: Final = 255
-"""The length to which the names in a refusal are truncated."""
+"""The length to which names are truncated in the report of a rejected request."""
 
 
 class RefusalKind(StrEnum):
@@ -41,25 +41,31 @@ class RefusalKey(msgspec.Struct, frozen=True, omit_defaults=True):
     kind: RefusalKind
     principal: str = ""
     name: str = ""
-    """The name of the topic or other resource. For the kind MEMBER, this is the value of the rejected setting."""
+    """The name of the topic or other resource that the rejected request concerned. If a group member was rejected (kind
+    MEMBER), this is the value of the member's rejected setting.
+    """
     group: str = ""
-    """The group that has lost records or jobs of the topic, or whose member was rejected."""
+    """The id of the affected group: a group that has lost records or jobs of the topic, or a group that rejected a
+    member.
+    """
     resource: ResourceType = ResourceType.TOPIC
     """The type of the resource that `name` refers to.
 
-    The kind EXPIRED is a special case, because `name` is then always a topic. TOPIC means that the topic's records have
-    expired. GROUP means that the group's committed offsets for that topic have expired.
+    The kind EXPIRED is a special case: `name` is then always a topic, and this field says what has expired. TOPIC means
+    that the topic's records have expired. GROUP means that the group's committed offsets for that topic have expired.
     """
     operation: Operation = Operation.ANY
     is_optional: bool = False
-    """Whether the denied operation is one that many applications try, but can work without.
+    """Whether the denied operation is optional: many applications try it, but work without it.
 
     Such a denial is never reported as a problem.
     """
     error: ErrorCode = ErrorCode.NONE
     """The error code with which an invalid request was rejected."""
     is_uncertain: bool = False
-    """For the kind EXPIRED: whether consumers may have fetched the records before they were deleted."""
+    """Whether consumers may have fetched the expired records before they were deleted. Used only for the kind
+    EXPIRED.
+    """
     cause: str = ""
     """For the kind MEMBER: why the group rejected the member, as a `MemberCause` (member_refusals.py)."""
 
@@ -78,13 +84,13 @@ class Refusal(msgspec.Struct, frozen=True, omit_defaults=True):
     last_age_s: int
     is_problem: bool = False
     address: str = ""
-    """The address of the client that was rejected last."""
+    """The address of the most recently rejected client."""
     size_bytes: int = 0
     """The size of the largest rejected batch."""
     deny_acls: tuple[DenyAcl, ...] = ()
     """The DENY ACLs that would override a new ALLOW ACL for the resource."""
     is_client_working: bool = False
-    """Whether the denial is harmless.
+    """Whether the denied access is harmless.
 
     That is so if the client was only looking up the resource, and otherwise produces or consumes successfully.
     """
@@ -94,4 +100,4 @@ class Refusal(msgspec.Struct, frozen=True, omit_defaults=True):
     It is empty for a PLAIN user, and None if the broker runs release 0.5.
     """
     detail: str = ""
-    """For a rejected group member: what its setting conflicts with, or the coordinator's error message."""
+    """For a rejected group member: what the member's setting conflicts with, or the coordinator's error message."""

@@ -7,7 +7,7 @@ difference too, perhaps at another offset. So a client must merge the reports of
 A reported difference survives restarts. It is resolved when the records at its offset are equal, no replica has the
 offset any more, or the differing replica is gone. The broker then compares the rest of the log, and either reports the
 next difference or removes the entry. An unreachable broker never causes an entry to be removed. While an entry exists,
-the broker also reports the safeguard `replicas-differ`.
+the broker also reports the data safeguard `replicas-differ` (see `safeguards.py`).
 """
 
 from __future__ import annotations
@@ -28,7 +28,9 @@ class ReplicaDifference(msgspec.Struct, frozen=True, kw_only=True):
     topic_id: str
     """The topic id in Kafka's text form (base64)."""
     offset: int
-    """The first offset with different records that the broker has found. Later ones may differ too."""
+    """The first offset at which the broker has found different records in the replicas. Later offsets may differ
+    too.
+    """
     sides: tuple[tuple[int, ...], ...]
     """The brokers, grouped by which record their replica has at `offset`.
 
@@ -39,5 +41,8 @@ class ReplicaDifference(msgspec.Struct, frozen=True, kw_only=True):
     """
     found_ms: int = 0
     compared_offset: int | None = None
-    """None while the records at `offset` still differ. Once they match, the broker compares the rest of the log, and
-    this is the offset that it has reached. `offset` and `sides` then still describe the old difference."""
+    """How far the broker has compared the replicas since the difference at `offset` was repaired. None while the
+    records at `offset` still differ.
+
+    During this comparison of the rest of the log, `offset` and `sides` still describe the repaired difference.
+    """

@@ -18,12 +18,13 @@ import msgspec
 SAFEGUARDS_KEY: Final = "barnabas.safeguards.status"
 """The DescribeConfigs key whose value is a JSON list of `Safeguard`.
 
-The entry exists only while a safeguard is active.
+The entry exists only while a safeguard is active, that is, while the broker has suspended some activity to protect
+data.
 """
 
 
 class Reason(StrEnum):
-    """Why a safeguard is active.
+    """Why a safeguard is active, that is, why a broker has suspended some activity to protect data.
 
     Each reason has a remedy in admin/diagnosis/findings/safeguards.py, and a row in docs/fix/safeguards.md.
     """
@@ -55,27 +56,29 @@ class Reason(StrEnum):
 class Blockage(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Details of a hole in a log (a range of lost offsets) that blocks a partition's readers or writers.
 
-    `doctor` chooses its remedy by these details.
+    `doctor` uses these details to choose the remedy that it recommends.
     """
 
     is_only_replica: bool = False
     trim_offset: int | None = None
     """The offset up to which records must be deleted to remove the log's holes.
 
-    None if the topic must not be trimmed.
+    None if the topic's records must not be deleted for that purpose.
     """
 
 
 class Safeguard(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     reason: str
-    """Why the safeguard is active: a `Reason`, or a value from a later release."""
+    """Why the broker has suspended an activity to protect data: a `Reason`, or a value from a later release."""
     subject: str
     """The partition, folder or setting that the safeguard concerns.
 
     A position in a partition is written as `TOPIC-PARTITION@OFFSET`.
     """
     detail: str
-    """What is missing or contradictory, and which activity has stopped."""
+    """A text that says which information is missing or contradictory, and which activity the broker has therefore
+    stopped.
+    """
     blockage: Blockage | None = None
     others: int = 0
-    """How many more safeguards with the same reason were omitted from the list."""
+    """How many more safeguards with the same reason were omitted from the list that the broker reports."""

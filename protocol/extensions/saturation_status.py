@@ -19,7 +19,7 @@ Only a caller with Alter on the cluster gets the users' names.
 class Saturation(msgspec.Struct, frozen=True):
     level: float
     users: dict[str, float] = {}
-    """The users that cause most of the load, each with its estimated share.
+    """The users that cause most of the load, each with an estimate of that user's share of the load.
 
     A client without a login is listed by its address.
     """
@@ -33,6 +33,6 @@ class SaturationStatus(msgspec.Struct, frozen=True):
     memory: Saturation | None = None
     """Memory saturation. Its `level` is the fraction of the available memory that the node uses."""
     request_memory: Saturation | None = None
-    """Saturation of the memory for requests. Its `level` is the number of connections that wait for such memory."""
+    """Saturation of the memory for requests. Its `level` is the number of connections that wait for request memory."""
     new_producers: Saturation | None = None
     """Overload by new idempotent producers. Its `level` is the number of new producers per second."""

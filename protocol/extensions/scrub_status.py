@@ -25,11 +25,11 @@ Barnabas requires only ClusterAction for that; Apache Kafka requires Read on the
 
 class ScrubStatus(msgspec.Struct, frozen=True, kw_only=True):
     started_ms: int = 0
-    """When the current scrub pass began, or the last pass if none is running."""
+    """The start time of the running scrub pass. If no pass is running, the start time of the last one."""
     finished_ms: int | None = None
-    """When the last complete pass ended."""
+    """When the last complete scrub pass ended."""
     age_s: float | None = None
-    """The seconds since the last complete pass ended, by the broker's clock."""
+    """The seconds since the last complete scrub pass ended, by the broker's clock."""
     is_running: bool = False
     is_overdue: bool = False
     read_bytes: int = 0
@@ -37,20 +37,22 @@ class ScrubStatus(msgspec.Struct, frozen=True, kw_only=True):
     repairs: int = 0
     """The number of segments and indexes repaired since the broker started."""
     recent_repairs: int = 0
-    """The number of repairs in the last day."""
+    """The number of segments and indexes that were repaired in the last day."""
     holes: int = 0
     """The number of holes (ranges of lost offsets) in the logs, plus the number of partitions whose replicas differ
     (`differences`).
 
-    The two are added because the scrub command of release 0.5 reads only this field. It would otherwise report a broker
-    with differing replicas as healthy.
+    The two are added because the scrub command of release 0.5 reads only this field. That command would otherwise
+    report a broker with differing replicas as healthy.
     """
     unchecked: int = 0
     """The number of replicas that the scrub pass could not read."""
     differences: int = 0
-    """The number of partitions for which this broker reports `replicas-differ`."""
+    """The number of partitions in which this broker has found replicas with different records (the safeguard
+    `replicas-differ`).
+    """
     compared_bytes: int | None = None
-    """The number of bytes that the scrub pass has found equal on all other replicas.
+    """The number of bytes that the scrub pass has found to be equal in this broker's replica and all other replicas.
 
     None if the broker's release does not compare replicas.
     """
@@ -62,6 +64,6 @@ class ScrubStatus(msgspec.Struct, frozen=True, kw_only=True):
         """The number of holes (ranges of lost offsets) in the logs, excluding differences between replicas.
 
         Show users this count, and not `holes`. The remedies for holes discard records, and must not be applied to
-        differences.
+        replicas that merely differ.
         """
         return self.holes - self.differences

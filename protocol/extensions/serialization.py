@@ -1,4 +1,4 @@
-"""JSON and MessagePack for statuses and reports, whose texts may contain a path that is not UTF-8.
+"""Encodes statuses and reports as JSON or MessagePack, even if a text in them contains a path that is not UTF-8.
 
 Python represents each undecodable byte of a path as a surrogate character, which neither format can carry. This module
 escapes such bytes. It uses the same escapes as log messages and Kafka responses (`protocol/encoder.py`), so a path

@@ -20,14 +20,14 @@ TOPICS_MAX: Final = 400
 GROUPS_MAX: Final = 250
 """The maximum number of groups that get their own time series on a broker.
 
-For any further groups, as for topics beyond `TOPICS_MAX`, only the sum is kept.
+For all further groups together, only one sum is kept. `TOPICS_MAX` limits topics in the same way.
 """
 
 
 class ReadSeries(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     resolution: int
     count: int
-    """The number of points to return, ending with the newest."""
+    """The number of time series points to return, ending with the newest."""
     with_topics: bool = False
     with_groups: bool = False
     with_node: bool = False
@@ -38,7 +38,8 @@ class ReadSeries(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 class NodeValues(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """A node's resource usage during one point of a time series.
 
-    `cpu_s` and `failed_requests` are sums over the interval, and the others are its worst values. None means unknown.
+    `cpu_s` and `failed_requests` are sums over the point's interval. Each other field is the worst value in that
+    interval. None means unknown.
     """
 
     cpu_s: float
@@ -61,7 +62,8 @@ class TopicValues(NamedTuple):
 
 
 class GroupValues(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The consumer groups' highest lags and waits during one point of a time series.
+    """The consumer groups' lag during one point of a time series: each group's highest lag, and the longest time for
+    which any group's record has been unread.
 
     Lags are listed for each group instead of being summed, because two coordinators may report the same group.
     """
@@ -71,7 +73,7 @@ class GroupValues(msgspec.Struct, frozen=True, array_like=True, gc=False):
     lags: bytes
     """The lag of each group in `indexes`, as little-endian 32-bit floats."""
     lower_bounds: bytes
-    """The indexes of the groups whose lag is only a lower bound, because it is unknown in some partition."""
+    """The indexes of the groups whose total lag is only a lower bound, because the lag in some partition is unknown."""
     other_lag: float
     """The total lag of the groups that have no time series of their own."""
     waited_s: float
@@ -83,12 +85,13 @@ class SeriesPoint(msgspec.Struct, kw_only=True, array_like=True, gc=False):
     number: int
     """The start of the point's interval, in steps (`SeriesReply.step_ms`) since 1970."""
     duration_s: float
-    """The length of time that the point's sums cover. Divide a sum by it to get a rate."""
+    """The length of time that the sums in this time series point cover. Divide a sum by it to get a rate."""
     is_complete: bool
     """Whether the broker was recording during the whole interval of this point."""
     has_sizes: bool
-    """Whether the broker measured the topic sizes at the end of the point's interval. If not, its sizes must not be
-    added to other brokers' sizes, because a partition whose leader has moved could be counted twice."""
+    """Whether the broker measured the topic sizes at the end of the point's interval. If not, this point's sizes must
+    not be added to other brokers' sizes, because a partition whose leader has moved could be counted twice.
+    """
     brokers: tuple[int, ...]
     """The ids of the brokers that were registered during the point's interval."""
     topics: TopicValues | None = None
@@ -101,7 +104,9 @@ class SeriesPoint(msgspec.Struct, kw_only=True, array_like=True, gc=False):
     `lacks_topics` says the same for topics.
     """
     fenced_brokers: tuple[int, ...] = ()
-    """The ids of the brokers that were fenced at any sample of this point. Barnabas 0.7.0 does not report them."""
+    """The ids of the brokers that were fenced when any sample of this time series point was taken. Barnabas 0.7.0 does
+    not report these ids.
+    """
 
 
 class SeriesReply(msgspec.Struct, kw_only=True):
@@ -117,22 +122,29 @@ class SeriesReply(msgspec.Struct, kw_only=True):
     intact_since_ms: int = 0
     """The time since which the broker's time series are complete.
 
-    A gap after this time means that the broker was down. A gap before it may instead be data that was lost.
+    A gap after this time means that the broker was down. An earlier gap may also mean that recorded points were lost.
     """
     is_loading: bool = False
-    """Whether the broker is still loading the points from before its start, so that they are missing from the reply."""
+    """Whether the broker is still loading the points that it recorded before its last restart. If so, the reply lacks
+    those points.
+    """
     has_reached_limit: bool = False
     """Whether the broker has reached its limit of time series.
 
-    Some requested topics or groups may then have none of their own.
+    Some requested topics or groups may then have no time series of their own.
     """
     is_denied: bool = False
     """Whether the request was denied for lack of the Describe permission.
 
+    A request that sets `with_node` needs Describe on the cluster. A request that sets `name` needs Describe on the
+    topics or group involved.
+
     `with_node` needs that permission on the cluster, and a request by `name` needs it on the resources involved.
     """
     withholds_groups: bool = False
-    """Whether a group was left out only because the caller may not describe one of the topics that it reads."""
+    """Whether a group was left out of the reply only because the group reads a topic that the caller may not
+    describe.
+    """
     starts_ms: list[int] = []
     groups: list[str] = []
     partly_withheld_groups: list[str] = []

@@ -1,4 +1,4 @@
-"""Private tagged fields. Apache Kafka numbers its tags from 0, and skips those that it does not know."""
+"""Barnabas's private tagged fields. Apache Kafka numbers its own tags from 0, and skips tags that it does not know."""
 
 from __future__ import annotations
 

@@ -11,20 +11,21 @@ from typing import Final
 import msgspec
 
 STORE_ERROR_KEY: Final = "barnabas.tiered.status.error"
-"""The DescribeConfigs key that says why the broker cannot use its tiered store; the value is empty if it can.
+"""The DescribeConfigs key that says why the broker cannot use the object store of tiered storage. The value is empty if
+the store works.
 
 A broker without tiered storage has no such entry.
 """
 PARTITIONS_KEY: Final = "barnabas.tiered.status.partitions"
 """The DescribeConfigs key that lists the tiered partitions which the broker leads.
 
-It must be the only key in the request. The response has one `TieredPartition` in JSON for each partition, spread over
-several results.
+It must be the only key in the request. The response has one `TieredPartition` in JSON for each partition. The entries
+are spread over several of the response's results.
 """
 VERIFY_KEY: Final = "barnabas.tiered.verify."
 """The prefix of the DescribeConfigs key that makes a partition's leader verify some remote segments.
 
-`TOPIC:PARTITION:OFFSET` follows the prefix and says where to start. It must be the only key in the request. The
+`TOPIC:PARTITION:OFFSET` follows the prefix and says where to start. This key must be the only one in the request. The
 response has a `VerifiedPart` in JSON under the same key.
 """
 
@@ -36,15 +37,15 @@ class TieredPartition(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     remote_bytes: int | None = None
     """The size of the remote segments before compression; None while their metadata is loading."""
     lag_bytes: int = 0
-    """The size of the closed segments that are not copied yet."""
+    """The size of the closed segments that have not been copied to the object store yet."""
     stalled_ms: int = 0
     """How long a segment has been waiting to be copied to the object store, without any copy finishing in that time."""
     cause: str = ""
-    """Why copying does not advance, if that is known."""
+    """Why the copying of segments to the object store makes no progress, if the cause is known."""
     is_refused: bool = False
-    """Whether the store rejected the latest upload, which means that waiting will not help."""
+    """Whether the object store rejected the latest upload, which means that waiting will not help."""
     read_error: str = ""
-    """Why a remote read has failed within the last minute."""
+    """Why a read from the object store has failed within the last minute."""
 
 
 class UnreadableRange(msgspec.Struct, frozen=True):
@@ -52,11 +53,11 @@ class UnreadableRange(msgspec.Struct, frozen=True):
     last_offset: int
     problem: str
     is_local: bool
-    """Whether the leader still has the records on its disk."""
+    """Whether the leader still has this range's records on its local disk."""
 
 
 class VerifiedPart(msgspec.Struct, frozen=True):
     segments: int
     unreadable: list[UnreadableRange]
     next_offset: int | None
-    """The offset at which the verification continues; None if it is complete."""
+    """The offset at which the verification of remote segments continues. None if the verification is complete."""

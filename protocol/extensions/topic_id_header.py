@@ -1,8 +1,8 @@
 """The record header that carries the topic id of a committed offset.
 
-OffsetCommitValue has a field for the id only from version 4, which tools such as CMAK and Burrow cannot read. So when
-the value is written in an older version, the record gets a header with the 16 bytes of the id. Kafka's coordinator
-reads only keys and values, and its log cleaner keeps headers. In memory, the id is always in the value.
+OffsetCommitValue has a field for the id only from version 4 on, and tools such as CMAK and Burrow cannot read version
+4. So when the value is written in an older version, the record gets a header with the 16 bytes of the id. Kafka's
+coordinator reads only keys and values, and its log cleaner keeps headers. In memory, the id is always in the value.
 `protocol/native/topic_id.c` is the C version.
 """
 
@@ -24,7 +24,7 @@ TOPIC_ID_VALUE_VERSION: Final = 4
 
 
 def headers_of(record: CoordinatorRecord) -> list[Header]:
-    """Returns the headers that a coordinator's record is written with."""
+    """Returns the headers for a coordinator's record: a header with the topic id if one is needed, or an empty list."""
     _, value, version = record
     if type(value) is OffsetCommitValue and version < TOPIC_ID_VALUE_VERSION and value.topic_id != ZERO_UUID:
         return [(TOPIC_ID_HEADER, value.topic_id)]

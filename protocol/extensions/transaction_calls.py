@@ -1,9 +1,9 @@
 """Private calls between transaction coordinators and partition leaders, used to recover after a loss of records.
 
-This module also defines `Commit`, which stores which records a transaction's commit covered. A call and its reply are
-tagged fields of a WriteTxnMarkers request without markers. Calls go only to brokers that have registered
-`LOG_RECOVERY_FEATURE`. Each call names the leader epochs that its sender knows, and fails if the receiver has different
-ones.
+This module also defines `Commit`, which identifies the records that a transaction's commit covered. A call and its
+reply are tagged fields of a WriteTxnMarkers request without markers. Calls go only to brokers that have registered
+`LOG_RECOVERY_FEATURE`. Each call names the leader epochs that its sender knows, and fails if the receiver knows
+different epochs.
 """
 
 from __future__ import annotations
@@ -40,16 +40,17 @@ class OpenTransaction(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Commit(msgspec.Struct, frozen=True, array_like=True):
-    """Records which transactions the last commit of a transactional id has committed.
+    """Identifies the records that belong to the last committed transaction of a transactional id.
 
-    After a loss of records, a partition may find a transaction open again. `covers` then tells whether that transaction
-    belongs to this commit.
+    A partition that has lost records may have lost the commit marker, so that the transaction looks open again.
+    `covers` tells whether such an open transaction belongs to this commit.
     """
 
     producer_id: int
     own_epoch: int | None
-    """The producer epoch of the committed transaction, if that epoch identifies it. From transaction version 2 on, each
-    transaction has its own epoch. None for older clients, which use one epoch for many transactions."""
+    """The producer epoch of the committed transaction, if no other transaction has used that epoch. From transaction
+    version 2 on, each transaction has its own epoch. None for older clients, which use one epoch for many transactions.
+    """
     starts: tuple[OpenTransaction, ...] = ()
 
     def covers(self, found: OpenTransaction) -> bool:
@@ -59,7 +60,9 @@ class Commit(msgspec.Struct, frozen=True, array_like=True):
 
 
 class CheckPartitions(msgspec.Struct, frozen=True, array_like=True):
-    """A call that asks a partition leader for a producer's open transactions, and can also make it sync the logs."""
+    """A call that asks a partition leader for a producer's open transactions. The call can also make the leader sync
+    the partitions' logs to disk.
+    """
 
     producer_id: int
     partitions: list[tuple[str, int, int]]
@@ -68,15 +71,17 @@ class CheckPartitions(msgspec.Struct, frozen=True, array_like=True):
 
 
 class FindOutcomes(msgspec.Struct, frozen=True, array_like=True):
-    """Asks a transaction coordinator whether each of some open transactions must be committed, aborted or left open."""
+    """A call that asks a transaction coordinator to decide for each listed open transaction: commit it, abort it, or
+    leave it open.
+    """
 
     shards: list[tuple[int, int]]
     """Partitions of `__transaction_state`, with their leader epochs."""
     transactions: list[tuple[OpenTransaction, int | None]]
     """The open transactions to decide, as (transaction, loss epoch).
 
-    The loss epoch is the leader epoch in which the transaction's partition last lost records. It is None unless the
-    transaction was already open at that time.
+    The loss epoch is the leader epoch in which the transaction's partition last lost records. The loss epoch is given
+    only if the transaction was already open at the time of that loss, and is otherwise None.
     """
 
 
@@ -89,8 +94,8 @@ class Outcome(IntEnum):
     ABORT_AND_FENCE = 0
     """Abort the transaction, and bump the producer epoch to fence the producer.
 
-    This is the default outcome. A coordinator chooses another only if it knows a producer that may still be using the
-    producer id.
+    This is the default outcome. A coordinator chooses a different outcome only if it knows of a producer that may still
+    be using the transaction's producer id.
     """
     RETRY = 1
     CONTINUE = 2

@@ -1,8 +1,8 @@
 """Health problems of a voter, such as a full disk or an expiring certificate.
 
-Raft messages carry them, because clients cannot reach a dedicated controller. Each problem is an empty tagged field in
-the voter's Fetch of the metadata log, and in the voter's entry in the DescribeQuorum response. Raft does not interpret
-them.
+Raft messages carry these problems, because clients cannot reach a dedicated controller. Each problem is an empty tagged
+field in the voter's Fetch of the metadata log, and in the voter's entry in the DescribeQuorum response. Raft does not
+interpret these fields.
 
 An expired certificate must be reported because it is otherwise invisible. The voter looks healthy while its connections
 stay open, but cannot take part in the next election.

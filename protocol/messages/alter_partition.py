@@ -1,4 +1,4 @@
-"""AlterPartition (API key 56): a partition leader proposes a new in-sync set to the controller (KIP-497)."""
+"""AlterPartition (API key 56): a partition leader proposes a new ISR to the controller (KIP-497)."""
 
 from __future__ import annotations
 

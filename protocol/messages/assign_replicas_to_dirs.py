@@ -1,6 +1,6 @@
 """AssignReplicasToDirs (API key 73).
 
-A broker tells the controller in which log directory its replicas lie (KIP-858).
+A broker tells the controller which log directory holds each of the broker's replicas (KIP-858).
 """
 
 from __future__ import annotations

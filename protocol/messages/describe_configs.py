@@ -1,6 +1,6 @@
 """DescribeConfigs (API key 32).
 
-The configuration of topics, brokers, groups and so on, with where each value comes from.
+The configuration of topics, brokers, groups and so on, with the source of each value.
 """
 
 from __future__ import annotations

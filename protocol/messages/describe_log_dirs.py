@@ -1,4 +1,4 @@
-"""DescribeLogDirs (API key 35): the log directories of a broker with the replicas in them."""
+"""DescribeLogDirs (API key 35): the log directories of a broker, and the replicas in each directory."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """InitProducerId (API key 22).
 
-A producer id and epoch, for idempotent and transactional producers (KIP-98, KIP-360, KIP-939).
+Gets a producer id and epoch for an idempotent or transactional producer (KIP-98, KIP-360, KIP-939).
 """
 
 from __future__ import annotations

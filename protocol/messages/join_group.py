@@ -1,4 +1,4 @@
-"""JoinGroup (API key 11): enter a classic group, or its next generation."""
+"""JoinGroup (API key 11): join a classic group, or rejoin it during a rebalance."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""LeaveGroup (API key 13): take members out of a group; several at once since version 3 (KIP-345)."""
+"""LeaveGroup (API key 13): remove a member from a group, or since version 3 several members (KIP-345)."""
 
 from __future__ import annotations
 

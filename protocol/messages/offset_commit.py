@@ -1,6 +1,7 @@
 """OffsetCommit (API key 8): commit a group's offsets.
 
-From version 9 also for the consumer protocol (KIP-848), topic ids from 10.
+From version 9 on, groups of the consumer protocol (KIP-848) use it too. From version 10 on, topics are identified by
+id.
 """
 
 from __future__ import annotations

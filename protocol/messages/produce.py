@@ -1,4 +1,6 @@
-"""Produce (API key 0): append record batches to partitions. From version 13 topics go by id (KIP-516)."""
+"""Produce (API key 0): append record batches to partitions. From version 13 on, topics are identified by id
+(KIP-516).
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """The body of `.snapshot` files beside log segments: the idempotent producers of a partition.
 
-The file begins with an int16 version; the checksum is a CRC-32C over everything behind the field `crc`.
+The file begins with an int16 version; the checksum is a CRC-32C over everything after the field `crc`.
 """
 
 from __future__ import annotations

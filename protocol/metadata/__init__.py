@@ -1,8 +1,8 @@
 """The record types of the metadata log, `__cluster_metadata`, with one module for each subject. `RECORDS` below lists
 them by key, and `serde.py` encodes and decodes them.
 
-Kafka's counterpart is `org.apache.kafka.common.metadata`. Missing keys (6, 13, 16) belonged to records that no release
-wrote.
+Kafka's counterpart is `org.apache.kafka.common.metadata`. The keys 6, 13 and 16 are unused: they belonged to record
+types that no Kafka release ever wrote.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
-"""Metadata records about the log itself: transactions that span batches (KIP-868), no-ops, and the ZooKeeper migration
-state.
+"""Metadata records about the metadata log itself: transactions that span batches (KIP-868), no-ops, and the ZooKeeper
+migration state.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Records of `__remote_log_metadata`, the topic of tiered storage (KIP-405).
 
-Their record keys are numbered independently of those in `__cluster_metadata`.
+The numbers of these record types are independent of the numbers in `__cluster_metadata`.
 """
 
 from __future__ import annotations

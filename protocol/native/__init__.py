@@ -1,7 +1,7 @@
 """Loads the optional C extension as `native`, which is None if no build matches this Python and these sources.
 
-In a checkout the build may be stale or for another Python. The pure Python versions of its functions are used then, and
-also if there is no compiler. To read the C sources, start at `module.c`.
+In a checkout the build may be stale or for another Python. The pure Python versions of the extension's functions are
+then used, as they are on a machine without a C compiler. To read the C sources, start at `module.c`.
 
 Besides the message codec and the fast paths of produce and fetch, the extension has these parts:
 
@@ -20,7 +20,7 @@ from typing import Final
 EDITION: Final = 14
 """The version of the C extension's interface, used to detect a stale build.
 
-Increase it, here and in module.c, when a function of the extension is changed or added.
+Increase this number, here and in module.c, when a function of the extension is changed or added.
 """
 
 MISSING: Final = (

@@ -1,9 +1,9 @@
 """Parses regular expressions of Java into a tree.
 
 The supported syntax is what matters for matching whole strings: characters, `.`, classes with ranges, negation and the
-predefined ones, groups, alternatives, and all repetitions (greedy and reluctant ones mean the same here), `^`, `$`,
-`\\Q...\\E`. These are not supported, and raise PatternError: back references, look-around, possessive repetitions, word
-boundaries, classes of Unicode properties other than the ASCII ones, intersections, and flags.
+predefined ones, groups, alternatives, and all repetitions (greedy and reluctant repetitions mean the same here), `^`,
+`$`, `\\Q...\\E`. The following are not supported, and raise PatternError: back references, look-around, possessive
+repetitions, word boundaries, classes of Unicode properties other than the ASCII ones, intersections, and flags.
 """
 
 from __future__ import annotations

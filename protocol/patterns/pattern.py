@@ -19,13 +19,14 @@ KNOWN_STEPS_MAX: Final = 1000
 
 _Condition: TypeAlias = "Chars | Anchor | None"
 _Steps: TypeAlias = dict[tuple[frozenset[int], str], frozenset[int]]
-"""The cached transitions: (states, character) to states."""
+"""A cache of NFA transitions. It maps (set of current states, next character) to the set of next states."""
 
 
 class _Builder:
     """Builds the NFA for a syntax tree.
 
-    States are numbers, and each edge requires a character, an anchor or nothing.
+    States are numbers. An edge between two states either consumes a character, or requires an anchor such as `^`, or
+    has no condition.
     """
 
     def __init__(self) -> None:
@@ -38,7 +39,9 @@ class _Builder:
         return len(self.edges) - 1
 
     def add(self, node: Node, start: int) -> int:
-        """Adds the states for `node` after the state `start`, and returns the last one."""
+        """Adds the NFA states for the syntax tree `node`, starting from the state `start`. Returns the state in which a
+        match of `node` ends.
+        """
         match node:
             case Chars() | Anchor():
                 end = self.state()
@@ -128,7 +131,7 @@ class Pattern:
         return self._known
 
     def _accepts(self, states: frozenset[int]) -> bool:
-        """Whether the pattern matches if the text ends with the NFA in these states."""
+        """Whether the text matches the pattern, given that the NFA is in `states` at the end of the text."""
         is_final = self._is_final.get(states)
         if is_final is None:
             if len(self._is_final) >= KNOWN_STEPS_MAX:
@@ -139,7 +142,7 @@ class Pattern:
     def _closure(self, states: frozenset[int], char: str) -> set[int]:
         """Returns the NFA states that can be reached from `states` without consuming a character.
 
-        `char` is the next character, which decides whether anchors match. It is empty at the end of the text.
+        `char` is the next character, which decides whether anchors match. `char` is empty at the end of the text.
         """
         is_word_edge = (self._after_word in states) != _is_word(char)
         passable = {None, Anchor.WORD_EDGE if is_word_edge else Anchor.NO_WORD_EDGE}

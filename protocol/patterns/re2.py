@@ -32,9 +32,9 @@ from protocol.patterns.syntax import (
 )
 
 LENGTH_MAX: Final = 0x7FFF
-"""The maximum length of a pattern, which is the limit for any string in a Kafka request.
+"""The maximum length of a subscription's regular expression. It equals the limit for any string in a Kafka request.
 
-It is this high because some subscriptions list all their topics, separated by `|`.
+The limit is this high because some subscriptions list all their topics, separated by `|`.
 """
 REPEAT_MAX: Final = 1000
 
@@ -58,7 +58,7 @@ _PERL_CLASSES: Final[dict[str, Ranges]] = {
     "\\w": WORD,
 }
 _ALSO: Final = {"k": "\u212a", "s": "\u017f"}
-"""The non-ASCII characters that match an ASCII letter when case is ignored."""
+"""Maps an ASCII letter to the non-ASCII character that also matches it when case is ignored."""
 
 _CATEGORIES: Final = (
     "C Cc Cf Co Cs L Ll Lm Lo Lt Lu M Mc Me Mn N Nd Nl No P Pc Pd Pe Pf Pi Po Ps S Sc Sk Sm So Z Zl Zp Zs"
@@ -231,8 +231,8 @@ class _Parser(Reader):
         return self._fold_case(one(char).ranges)
 
     def _fold_case(self, ranges: Ranges, *, is_negated: bool = False) -> Chars:
-        """Returns the character set for `ranges`, with both cases of each letter if the pattern currently
-        ignores case.
+        """Returns the character set for `ranges`. If the pattern ignores case at this point, the set includes both
+        cases of each letter.
         """
         if self._ignores_case:
             chars = Chars(ranges)

@@ -1,4 +1,4 @@
-"""The syntax tree of regular expressions, and the base class of both parsers."""
+"""The syntax tree of regular expressions, and the base class of the parsers for Java and RE2 syntax."""
 
 from __future__ import annotations
 
@@ -27,7 +27,9 @@ class Chars(NamedTuple):
 
 
 class Anchor(Enum):
-    """A zero-width assertion in a regular expression: `^`, `$`, or a word boundary or its absence."""
+    """A zero-width assertion in a regular expression: `^`, `$`, a word boundary, or a position that is not a word
+    boundary.
+    """
 
     START = auto()
     END = auto()
@@ -80,7 +82,9 @@ def one(char: str) -> Chars:
 
 
 def ranges_of(chars: Chars) -> Ranges:
-    """Returns the code point ranges that a character set matches, with any negation resolved."""
+    """Returns the code point ranges that a character set matches. For a negated set, these are the ranges outside the
+    listed ones.
+    """
     if not chars.is_negated:
         return chars.ranges
     found: list[tuple[int, int]] = []
@@ -95,7 +99,7 @@ def ranges_of(chars: Chars) -> Ranges:
 class Reader:
     """The base class of the regular expression parsers.
 
-    It tracks the position and parses alternatives; a subclass implements `_sequence`.
+    It tracks the position in the pattern, and parses alternatives (`a|b`); a subclass implements `_sequence`.
     """
 
     def __init__(self, text: str) -> None:

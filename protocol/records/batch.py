@@ -7,9 +7,10 @@
     | producer id | producer epoch | base sequence | records count | records, compressed as the attributes say
 
 `batch length` counts what follows it. The CRC-32C covers everything from the attributes on, so a broker sets base
-offset and leader epoch without touching it. A RecordBatch holds the header's values, read once, and a memoryview of the
-whole batch; nothing is copied or decompressed before someone asks for records. Messages of the formats 0 and 1, which
-old segments may still hold, come out as LegacyRecordBatch (legacy.py). Kafka's counterpart: DefaultRecordBatch; KIP-98.
+offset and leader epoch without recomputing the CRC. A RecordBatch holds the header's values, read once, and a
+memoryview of the whole batch; nothing is copied or decompressed before someone asks for records. Messages of the
+formats 0 and 1, which old segments may still hold, come out as LegacyRecordBatch (legacy.py). Kafka's counterpart:
+DefaultRecordBatch; KIP-98.
 """
 
 from __future__ import annotations
@@ -91,7 +92,7 @@ class RecordBatch:
     records_count: int
 
     def __init__(self, buffer: memoryview, position: int = 0) -> None:
-        """Reads the batch header. `buffer` must hold exactly one batch of at least HEADER_BYTES."""
+        """Reads the batch header. `buffer` must hold exactly one batch of at least HEADER_BYTES bytes."""
         (
             self.base_offset,
             self.batch_length,
@@ -141,7 +142,7 @@ class RecordBatch:
     def delete_horizon_ms(self) -> int | None:
         """The time from which this batch's tombstones and transaction markers may be deleted, or None.
 
-        The log cleaner stores it in the base_timestamp field.
+        The log cleaner stores this time in the base_timestamp field.
         """
         return self.base_timestamp if self.has_delete_horizon else None
 
@@ -168,7 +169,11 @@ class RecordBatch:
         return crc32c(self.buffer[ATTRIBUTES_POSITION:], 0, 0) == self.crc
 
     def payload(self, max_decompressed_bytes: int = DEFAULT_MAX_DECOMPRESSED_BYTES) -> Buffer:
-        """The encoded records: a view if they are not compressed, else decompressed within the limit."""
+        """Returns the batch's encoded records.
+
+        Uncompressed records are returned as a view. Compressed records are decompressed, to at most
+        `max_decompressed_bytes`.
+        """
         codec = self.attributes & COMPRESSION_MASK
         if codec == 0:
             return self.buffer[HEADER_BYTES:]
@@ -179,7 +184,7 @@ class RecordBatch:
     def records(self, max_decompressed_bytes: int = DEFAULT_MAX_DECOMPRESSED_BYTES) -> Iterator[Record]:
         """Yields the batch's records in order.
 
-        Raises DecodeError before the first record if their number differs from the header's count.
+        If the number of records differs from the header's count, DecodeError is raised before any record is yielded.
         """
         if self.records_count < 0:
             raise DecodeError(f"batch of {self.records_count} records")
@@ -209,7 +214,8 @@ class RecordBatch:
 def int64(value: int) -> int:
     """Wraps a value around to a signed 64-bit integer.
 
-    This is needed for stored timestamps that overflow; validation rejects new ones.
+    This is needed for records in a log whose timestamps overflow. Validation rejects such timestamps in newly produced
+    records.
     """
     return value if -(2**63) <= value < 2**63 else (value + 2**63) % 2**64 - 2**63
 
@@ -218,7 +224,7 @@ def iter_batches(buffer: Buffer, *, partial_tail: bool = False) -> Iterator[Reco
     """Yields the record batches in a buffer.
 
     Raises DecodeError for an invalid size or magic, or if bytes remain after the last whole batch. With `partial_tail`,
-    an incomplete last batch just ends the iteration, as in Kafka's MemoryRecords. Use that for fetched data.
+    an incomplete last batch just ends the iteration, as in Kafka's MemoryRecords. Use `partial_tail` for fetched data.
     """
     view = buffer if isinstance(buffer, memoryview) else memoryview(buffer)
     position, end = 0, len(view)

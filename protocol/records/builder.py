@@ -1,7 +1,7 @@
 """Writing record batches: for the coordinators, the metadata log, the cleaner and tests.
 
-A RecordsBuilder collects encoded records and puts one header before them. Offsets increase by one unless they are
-given, and the base timestamp is that of the first record, as Kafka's clients write it. Producers' batches are stored as
+A RecordsBuilder collects encoded records and puts one header before them. Offsets increase by one, unless the caller
+gives them. The base timestamp is the first record's timestamp, as in Kafka's clients. Producers' batches are stored as
 they are, without a builder. Kafka's counterpart: MemoryRecordsBuilder, and for the batches of one control record
 MemoryRecords.with...; KIP-98, KIP-595, KIP-630.
 """
@@ -115,7 +115,9 @@ class RecordsBuilder:
         *,
         offset: int | None = None,
     ) -> int:
-        """Adds a record at the next offset, or at a given later one, and returns its offset."""
+        """Adds a record, and returns its offset. The record gets the next offset, unless `offset` gives a higher
+        one.
+        """
         if offset is None:
             offset = self.last_offset + 1
         assert offset > self.last_offset, f"offset {offset} after {self.last_offset}"
@@ -160,8 +162,8 @@ class RecordsBuilder:
 def seal(base_offset: int, partition_leader_epoch: int, covered: Buffer, payload: Buffer) -> bytes:
     """Returns the first 21 bytes of a batch, which include its length and CRC.
 
-    Both are computed from the rest of the batch: `covered` is the other 40 bytes of the header, and `payload` is the
-    encoded records.
+    The length and the CRC are computed from the rest of the batch: `covered` is the other 40 bytes of the header, and
+    `payload` is the encoded records.
     """
     length = HEADER_BYTES - LOG_OVERHEAD_BYTES + len(payload)
     crc = crc32c(payload, crc32c(covered), 0)
@@ -188,8 +190,8 @@ def build_batch(
     """Encodes records as one batch, keeping each record's offset.
 
     The log cleaner needs three overrides. `base_offset` and `last_offset` widen the batch's offset range beyond its
-    records, and `max_timestamp` replaces the records' highest timestamp. If there are no records, all three are
-    required.
+    records, and `max_timestamp` replaces the records' highest timestamp. If there are no records, all three arguments
+    are required.
     """
     items = list(records)
     builder = RecordsBuilder(
@@ -239,7 +241,7 @@ def build_empty_batch(first_offset: int, last_offset: int) -> bytes:
     """Returns a batch without records that covers the given offsets, like the empty batches that compaction leaves.
 
     A consumer that fetches it advances past those offsets. If the offsets were simply missing at the end of the log,
-    the consumer would stay before them until the next record arrives.
+    the consumer would not get past them until the next record arrives.
     """
     covered = COVERED.pack(0, last_offset - first_offset, NO_TIMESTAMP, NO_TIMESTAMP, NO_PRODUCER_ID, -1, -1, 0)
     return seal(first_offset, NO_PARTITION_LEADER_EPOCH, covered, b"") + covered

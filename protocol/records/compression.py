@@ -1,6 +1,6 @@
 """Compression of record batches: gzip, snappy, lz4 and zstd, within limits.
 
-Owns the bytes between a batch header and its records when the batch is compressed. Output matches Kafka's
+This module handles the bytes that follow the header of a compressed batch. Output matches Kafka's
 Compression.wrapForOutput (snappy in the xerial stream format, lz4 as one frame of independent 64 KB blocks), and input
 is accepted only if Kafka's wrapForInput accepts it: data that Java consumers could not read must not enter a log. Every
 decompressor works in bounded space and time: `max_bytes` limits the output before it is allocated, and the number of
@@ -42,7 +42,8 @@ DEFAULT_LEVELS: Final = {CompressionType.GZIP: -1, CompressionType.LZ4: 9, Compr
 DEFAULT_MAX_DECOMPRESSED_BYTES: Final = 64 * 1024 * 1024
 """The default limit on a batch's decompressed size.
 
-A batch of max.message.bytes may expand 60 times within it, and a decompression bomb costs only tens of milliseconds.
+The limit is about 60 times the default of max.message.bytes. It is still low enough that a decompression bomb costs
+only tens of milliseconds.
 """
 
 _U32_LE = Struct("<I")
@@ -57,7 +58,7 @@ _ZSTD_WINDOW_BYTES_MAX: Final = 1 << 27
 _ZSTD_KEPT_BYTES_MAX: Final = 4 * 1024 * 1024
 """The most memory that a zstd decompressor may hold and still be kept for reuse.
 
-It is enough for the 2 MB window of the default level.
+This is enough for the 2 MB window of the default level.
 """
 _GZIP_MEMBERS_MAX: Final = 64
 
@@ -68,8 +69,9 @@ def compress(codec: int, data: Buffer, level: int | None = None) -> bytes:
 
 
 def decompress(codec: int, data: Buffer, max_bytes: int = DEFAULT_MAX_DECOMPRESSED_BYTES) -> bytes:
-    """Decompresses a records section. Raises DecodeError if it is malformed, of an unknown codec, or exceeds
-    `max_bytes`."""
+    """Decompresses a records section. Raises DecodeError if the data is malformed, the codec is unknown, or the result
+    would exceed `max_bytes`.
+    """
     decompressor = _DECOMPRESSORS.get(codec)
     if decompressor is None:
         raise DecodeError(f"unknown compression type {codec}")
@@ -85,7 +87,7 @@ def _too_large(codec: str, max_bytes: int) -> DecodeError:
 
 
 def _blocks_max(size: int) -> int:
-    """Returns how many blocks `size` bytes of compressed data may contain.
+    """Returns the maximum number of blocks that is accepted in `size` bytes of compressed data.
 
     The limit is far above what any encoder writes, but keeps crafted input from wasting time.
     """
@@ -219,7 +221,7 @@ def _snappy_size(chunk: memoryview) -> int:
 
 @cache
 def _import_lz4() -> Any:
-    """Returns the `lz4` package, or None if it is not installed. The slower cramjam is then used instead."""
+    """Returns the `lz4` package, or None if it is not installed. Without `lz4`, the slower package cramjam is used."""
     try:
         import lz4.block
         import lz4.frame
@@ -248,7 +250,7 @@ def _compress_lz4(data: Buffer, level: int | None) -> bytes:
 def lz4_block_decompressor() -> Callable[[bytes, int], bytes] | None:
     """Returns lz4's function that decompresses a single block, or None if lz4 is not installed.
 
-    The produce fast path calls it from C.
+    The produce fast path calls that function from C.
     """
     lz4 = _import_lz4()
     return None if lz4 is None else lz4.block.decompress
@@ -293,7 +295,8 @@ def _decompress_lz4_with_cramjam(frame: memoryview, size_max: int, max_bytes: in
 def with_lz4_header_checksum(data: Buffer) -> bytes:
     """Returns a copy of an lz4 frame with its header checksum corrected.
 
-    Clients of message format 0 computed that checksum wrongly, and Kafka ignores it there (KAFKA-3160).
+    Clients of message format 0 computed that checksum wrongly, so Kafka ignores it in messages of that format
+    (KAFKA-3160).
     """
     import xxhash
 
@@ -398,8 +401,8 @@ def _zstd_frame(view: memoryview, start: int, blocks_left: int, room: int) -> tu
     """Measures the zstd frame at `start` by reading its block headers, without decompressing it. Returns (end position,
     maximum decompressed size, remaining `blocks_left`). The size is -1 for a skippable frame.
 
-    `blocks_left` is the number of blocks that are still allowed, and more raise DecodeError. That error is a
-    DecompressionLimitError if the blocks so far could also decompress to more than `room` bytes.
+    A frame with more than `blocks_left` blocks raises DecodeError. The error is a DecompressionLimitError if the blocks
+    that were read until then could decompress to more than `room` bytes.
     """
     end = len(view)
     if end - start < 8:

@@ -4,8 +4,8 @@
     value of COMMIT and ABORT:  version int16 | coordinator_epoch int32
 
 A control batch is marked in its attributes; consumers skip it. COMMIT and ABORT end a producer's transaction in a
-partition (KIP-98); the others belong to KRaft's metadata log and its snapshots (KIP-595, KIP-630, KIP-853) and have
-messages of the protocol as values. Unknown types and newer versions are kept readable, as Kafka's ControlRecordType and
+partition (KIP-98); the other types belong to KRaft's metadata log and its snapshots (KIP-595, KIP-630, KIP-853). Their
+values are protocol messages. Unknown types and newer versions are kept readable, as Kafka's ControlRecordType and
 EndTransactionMarker do.
 """
 
@@ -74,7 +74,8 @@ def encode_end_transaction_marker(marker: EndTransactionMarker) -> tuple[bytes, 
 
 @lru_cache(maxsize=256)
 def decode_usual_marker(records: bytes) -> EndTransactionMarker | None:
-    """A fast decoder for the records of a batch that holds one transaction marker, as coordinators write it.
+    """Quickly decodes the records section of a batch that holds one transaction marker, in the layout that coordinators
+    write.
 
     Returns None if the bytes have any other layout. Results are cached, because a follower decodes a marker for every
     transaction, and most markers are identical.

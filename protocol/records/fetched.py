@@ -27,22 +27,23 @@ class Fetched(NamedTuple):
     """The fetch offset."""
     data: Buffer = b""
     aborted: Sequence[tuple[int, int]] = ()
-    """The first offset and the producer id of each aborted transaction, under read_committed."""
+    """The aborted transactions that a read_committed fetch has reported, as (first offset, producer id) pairs."""
     error_code: int = 0
     is_at_end: bool = False
     """Whether the log had nothing from `start` on."""
     is_truncated: bool = False
-    """Whether the log was truncated at `start`. This means that the reader had already fetched records from `start` on,
-    but a new leader does not have them. Reading continues at `start`."""
+    """Whether the log was truncated at the offset `start`. This means that the consumer had already fetched records
+    from `start` on, but a new leader does not have them. Reading continues at `start`.
+    """
 
 
 def next_offset(fetched: Fetched) -> int:
-    """Returns the offset after the last whole batch. Raises DecodeError for damaged batches."""
+    """Returns the offset after the last complete batch of a fetch result. Raises DecodeError for damaged batches."""
     return next_position(fetched)[0]
 
 
 def next_position(fetched: Fetched) -> tuple[int, int]:
-    """Returns the offset after the last whole batch, and that batch's leader epoch or NO_EPOCH.
+    """Returns the offset after the last complete batch of a fetch result, and that batch's leader epoch or NO_EPOCH.
 
     Raises DecodeError for damaged batches.
     """
@@ -62,7 +63,9 @@ def batches_of(fetched: Fetched, *, checks_crc: bool = True) -> Iterator[RecordB
     aborted = list(fetched.aborted)
     heapify(aborted)
     aborting: set[int] = set()
-    """The producers whose records are skipped until their abort marker."""
+    """The ids of the producers that are inside an aborted transaction. Each one's records are skipped until its abort
+    marker.
+    """
     for batch in iter_batches(fetched.data, partial_tail=True):
         if checks_crc and not batch.is_valid_crc():
             raise DecodeError(f"the batch at offset {batch.base_offset} is damaged: its checksum does not match")

@@ -5,8 +5,8 @@
     | { key_length varint | key | value_length varint | value }*
 
 A length of -1 means null. Reading is strict: every length must fit into the record that holds it, the record into its
-payload, and the last record must end where the payload does, or it is a DecodeError. The loop over records also has a C
-version (see walk.py). Kafka's counterpart: DefaultRecord; KIP-82 (headers), KIP-98 (the format).
+payload, and the last record must end where the payload does. Anything else raises DecodeError. The loop over records
+also has a C version (see walk.py). Kafka's counterpart: DefaultRecord; KIP-82 (headers), KIP-98 (the format).
 """
 
 from __future__ import annotations
@@ -30,7 +30,8 @@ SEQUENCE_MAX: Final = 2**31 - 1
 class Record(msgspec.Struct, gc=False):
     """A record with its absolute offset, timestamp (ms) and sequence (-1 without a producer id).
 
-    Header keys that are not UTF-8 decode with surrogate escapes, so that encoding restores their bytes.
+    A header key that is not UTF-8 is decoded with surrogate escapes, so that encoding the key again gives the original
+    bytes.
     """
 
     offset: int

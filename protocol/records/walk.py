@@ -5,8 +5,8 @@
 (no key, timestamp out of range), which the response lists individually. A broken structure raises
 MalformedRecordsError. `decode_records` creates the objects.
 
-Both exist in C (walk.c) and in Python (here and in record.py), with equal results for every input. The C version is
-used if it was built. Kafka's counterpart: LogValidator.validateRecord over DefaultRecordBatch.iterator.
+Both functions exist in C (walk.c) and in Python (here and in record.py), with equal results for every input. The C
+version is used if it was built. Kafka's counterpart: LogValidator.validateRecord over DefaultRecordBatch.iterator.
 """
 
 from __future__ import annotations
@@ -79,7 +79,7 @@ def walk_records(
 
     At most `faults_max` such records are returned. Raises MalformedRecordsError if the structure is broken.
 
-    A timestamp of -1 means none and is always in range.
+    A timestamp of -1 means that the record has no timestamp. It always passes the range check.
     """
     fault, index, largest, found = walk(
         payload, count, base_timestamp, timestamp_min, timestamp_max, require_key, faults_max
@@ -100,8 +100,8 @@ def walk_pure(
 ) -> tuple[int, int, int, list[tuple[int, int, int]] | None]:
     """Validates a batch's records in pure Python, exactly like `_native.walk`.
 
-    Returns (error code for a malformed record, index of that record, largest timestamp, records that break a topic rule
-    or None).
+    Returns (error code, record index, largest timestamp, rule violations). The first two items describe a malformed
+    record, and the code is 0 if there is none. The last item lists the records that break a topic rule, or is None.
     """
     largest = NO_TIMESTAMP
     found: list[tuple[int, int, int]] = []
@@ -252,8 +252,9 @@ def _varint(data: bytes, position: int, end: int, bits: int) -> tuple[int, int]:
 
 
 def _skip_nullable(data: bytes, position: int, end: int) -> tuple[int, int]:
-    """Skips a length-prefixed field, and returns its length (-1 for null) and the next position (-1 if it is
-    malformed).
+    """Skips a length-prefixed field, and returns (length, next position).
+
+    The length is -1 for null. The position is -1 if the field is malformed.
     """
     length, position = _varint(data, position, end, 32)
     if position < 0 or length < -1 or length > end - position:

@@ -26,8 +26,8 @@ MAX_ITERATIONS: Final = 16384
 MAX_ITERATIONS_OF_OTHERS: Final = 1_000_000
 """The highest SCRAM iteration count that a client accepts from a server.
 
-It is above Kafka's own limit, because users that were created with ZooKeeper had no limit. Some limit is needed, so
-that a malicious server cannot keep a client busy indefinitely.
+It is above Kafka's own limit, because Kafka in ZooKeeper mode had no limit when it created users. Some limit is needed,
+so that a malicious server cannot keep a client busy indefinitely.
 """
 TOKEN_AUTH: Final = "tokenauth"
 
@@ -70,7 +70,9 @@ class ScramKeys(NamedTuple):
 
 class ClientFirst(NamedTuple):
     header: str
-    """The GS2 header before the bare message, which the client repeats in its final message."""
+    """The GS2 header, which comes before the bare part of the client's first SCRAM message. The client repeats the
+    header in its final message.
+    """
     authorization_id: str
     bare: str
     name: str
@@ -111,7 +113,7 @@ def keys_of(mechanism: ScramMechanism, salted: bytes) -> ScramKeys:
 
 
 def auth_message(client_first_bare: str, server_first: str, without_proof: str) -> bytes:
-    """Returns the message that both sides sign."""
+    """Returns SCRAM's AuthMessage, the text that both the client and the server sign."""
     return f"{client_first_bare},{server_first},{without_proof}".encode()
 
 
@@ -121,7 +123,7 @@ def client_proof(mechanism: ScramMechanism, salted: bytes, signed: bytes) -> byt
 
 
 def is_proof_of(mechanism: ScramMechanism, stored_key: bytes, signed: bytes, proof: bytes) -> bool:
-    """Whether the proof is valid, checked in constant time."""
+    """Whether a client's SCRAM proof is valid. The comparison takes constant time."""
     signature = _hmac(mechanism, stored_key, signed)
     if len(proof) != len(signature):
         proof = bytes(len(signature))
