@@ -1,7 +1,8 @@
-"""Addresses of quorum members that come from outside the metadata log, and are tried before those in the voter set.
+"""Extra addresses of quorum members. They come from outside the metadata log, and are tried before the addresses in the
+voter set.
 
 A voter announces a new address with UpdateRaftVoter, which needs an elected leader. If all voters restart with new
-addresses at once, they need addresses from elsewhere to elect one. Apache Kafka has no counterpart.
+addresses at once, they need addresses from elsewhere to elect a leader. Apache Kafka has no counterpart.
 """
 
 from __future__ import annotations

@@ -15,7 +15,7 @@ from raft.voters import NO_ENDPOINTS, Endpoints, ReplicaKey, VoterSet
 class EpochElection:
     """The tally of one election: which voters have granted their vote, rejected it, or not responded yet.
 
-    A later response replaces an earlier one. The node's vote for itself counts only if it is a voter (see
+    A later response replaces an earlier one. The node's vote for itself counts only if the node is a voter (see
     `Quorum.may_start_election`).
     """
 
@@ -68,7 +68,9 @@ class Prospective:
 
 @dataclass(slots=True)
 class Candidate:
-    """The state of a node that has started a new epoch and is collecting votes. `voted_key` is this node's own key."""
+    """The state of a node that has started a new epoch and is collecting votes. `voted_key` identifies this node,
+    because a candidate votes for itself.
+    """
 
     epoch: int
     election: EpochElection

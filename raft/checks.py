@@ -16,7 +16,8 @@ if TYPE_CHECKING:
 EPOCH_MAX: Final = 2**31 - 2**20
 """The highest epoch that is accepted in a request.
 
-Normal elections never reach it. A higher epoch would leave too few 32-bit values for further elections.
+Normal elections never reach it. Epochs are 32-bit numbers, so a higher epoch would leave too little room for further
+elections.
 """
 
 
@@ -32,7 +33,7 @@ def check_voter_request(quorum: Quorum, sender_id: int, epoch: int) -> ErrorCode
 
 
 def check_leader_request(quorum: Quorum, epoch: int) -> ErrorCode:
-    """Checks a request that only the leader can serve."""
+    """Checks that this node can serve a request as the leader of `epoch`. Returns the error code, or NONE if it can."""
     if epoch < quorum.epoch:
         return ErrorCode.FENCED_LEADER_EPOCH
     if epoch > quorum.epoch:
@@ -45,7 +46,8 @@ def check_leader_request(quorum: Quorum, epoch: int) -> ErrorCode:
 def is_intended_here(quorum: Quorum, key: ReplicaKey) -> bool:
     """Whether a request that is addressed to `key` is meant for this node.
 
-    The node id must match, and so must the directory id if `key` has one. A negative node id matches every node.
+    The node id must match, and so must the directory id, if `key` includes a directory id. A negative node id matches
+    every node.
     """
     return key.id < 0 or (key.id == quorum.config.node_id and key.matches(quorum.config.replica_key))
 

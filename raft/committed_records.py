@@ -1,15 +1,15 @@
 """Stops a member before it would truncate committed records to follow a leader whose log has diverged.
 
 Raft never truncates a committed record, provided that every majority includes a voter that has it. An operator can
-break that by adding empty voters to the configuration, or by restoring old copies of several disks. The cluster then
-has two histories of metadata. Only the operator knows which is right, so the member stops with its log unchanged.
-Apache Kafka truncates.
+violate this condition by adding empty voters to the configuration, or by restoring old copies of several disks. The
+cluster then has two histories of metadata. Only the operator knows which is right, so the member stops with its log
+unchanged. Apache Kafka truncates.
 
-There is one exception: records that change no metadata, such as NoOpRecords, may be truncated. The driver reads the
-records to check this only when a leader lacks them.
+There is one exception: records that change no metadata, such as NoOpRecords, may be truncated. If a leader lacks
+committed records, the driver reads them to check for this exception.
 
-Observers stop too, although they never lead the quorum. The data in their partitions would not match the leader's
-metadata.
+Observers stop too, although they never lead the quorum. Otherwise, the data in their partitions would not match the
+leader's metadata.
 """
 
 from __future__ import annotations
@@ -80,7 +80,7 @@ def check_added_voters(config: QuorumConfig, membership: Membership, election: E
     """Raises QuorumInvariantError if the voters added to controller.quorum.voters since the last run form a majority.
 
     For example, going from one voter to three is rejected. The two new voters could elect a leader that lacks the
-    existing metadata. Call this only for a node that has metadata.
+    existing metadata. Call this only if the node's metadata log has records, or had records before it was damaged.
     """
     if membership.kraft_version == 0:
         former = [] if election is None else list(election.voter_ids)

@@ -1,7 +1,8 @@
-"""Tracks which peers can be sent a request: at most one is in flight to each, failures cause a backoff, and bootstrap
-servers are tried round-robin.
+"""Tracks which peers can be sent a request.
 
-Counterpart in Kafka: RequestManager. A connection without an entry is ready.
+At most one request is in flight to each peer, and a failure causes a backoff. Bootstrap servers are tried round-robin.
+
+Counterpart in Kafka: RequestManager. A peer for which no state is stored is ready for a request.
 """
 
 from __future__ import annotations
@@ -45,7 +46,7 @@ class _Connection:
 
 
 class RequestManager:
-    """The peers that have a request in flight or are backing off."""
+    """Tracks which Raft peers have a request in flight or are in backoff, and so cannot be sent a request now."""
 
     def __init__(
         self, bootstrap_servers: Sequence[Node], retry_backoff_ms: int, request_timeout_ms: int, random: Random
@@ -57,7 +58,7 @@ class RequestManager:
         self._random = random
         self._connections: dict[int, _Connection] = {}
         self._refusals: dict[int, int] = {}
-        """The number of consecutive rejections, by node id. The count survives Raft state transitions."""
+        """How many requests in a row each peer has rejected, by node id. The count survives Raft state transitions."""
         self._last_correlation_id = 0
 
     def set_bootstrap_servers(self, servers: Sequence[Node]) -> None:
@@ -66,7 +67,7 @@ class RequestManager:
     def add_bootstrap_server(self, server: Node) -> None:
         """Adds a bootstrap server unless its address is already listed.
 
-        It replaces any earlier server with the same id.
+        The new server replaces any earlier server with the same id.
         """
         if all((each.host, each.port) != (server.host, server.port) for each in self._bootstrap_servers):
             self._bootstrap_servers = [*(each for each in self._bootstrap_servers if each.id != server.id), server]
@@ -83,7 +84,7 @@ class RequestManager:
         return [*self._bootstrap_servers, *(each for each in self._voters if (each.host, each.port) not in known)]
 
     def on_sent(self, node: Node, now_ms: float) -> int:
-        """Registers a request, and returns its correlation id."""
+        """Records that a request is being sent to `node`, and returns the request's correlation id."""
         self._last_correlation_id += 1
         self._connections[node.id] = _Connection(
             _State.AWAITING_RESPONSE, now_ms + self._request_timeout_ms, self._last_correlation_id
@@ -128,8 +129,8 @@ class RequestManager:
     def ready_at(self, node: Node, now_ms: float) -> float:
         """Returns the time at which the next request may be sent to `node`.
 
-        If a request is in flight, this is the time at which it times out. The node is ready sooner if the response
-        arrives.
+        If a request is in flight, this is the time at which that request times out. The node is ready sooner if the
+        response arrives.
         """
         connection = self._connections.get(node.id)
         return now_ms if connection is None else max(now_ms, connection.until_ms)
@@ -141,7 +142,8 @@ class RequestManager:
         )
 
     def ready_bootstrap_server(self, now_ms: float) -> Node | None:
-        """Returns a bootstrap server that can be sent a request now, searching from a random position.
+        """Returns a bootstrap server that can be sent a request now. The search starts at a random position in the
+        list.
 
         Returns None while any request is in flight, or if all servers are backing off.
         """

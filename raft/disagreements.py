@@ -1,7 +1,7 @@
 """Detects misconfigurations between quorum members, and logs them with a remedy for the operator.
 
-A node keeps retrying, because the other node may get fixed, but backs off more and more from nodes that reject it. So a
-misconfigured quorum uses almost no CPU, and logs the reason once a minute.
+A node keeps retrying, because the operator may fix the other node. But the backoff grows with each request that a peer
+rejects. So a misconfigured quorum uses almost no CPU, and logs the reason once a minute.
 """
 
 from __future__ import annotations
@@ -76,7 +76,9 @@ def on_older_epoch(quorum: Quorum, node: Node, epoch: int) -> bool:
 
 
 def on_accepted(quorum: Quorum, node: Node) -> None:
-    """Resets a peer's rejection count and reported error, because the peer has accepted a request."""
+    """Resets a peer's rejection count, and marks the error that was logged for the peer as resolved. Called when the
+    peer accepts a request.
+    """
     quorum.connections.forget_refusals(node)
     quorum.peer_errors.resolve(_refusal_of(node), "accepts requests again")
 
@@ -119,7 +121,7 @@ def on_candidate(quorum: Quorum, candidate: ReplicaKey) -> None:
 
 
 def on_missing_address(quorum: Quorum, voter_id: int, endpoints: Endpoints) -> None:
-    """Reports a voter that has no address on the controller listener."""
+    """Logs that a voter has no address on the controller listener."""
     names = ", ".join(name for name, _ in endpoints.items())
     cause = f"has no address for listener {quorum.config.listener_name}, but for {names or 'none'}"
     remedy = ": the first name in controller.listener.names has to be the same on all nodes"

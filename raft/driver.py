@@ -1,14 +1,14 @@
 """The asyncio shell around the Raft state machine, and its interface to the rest of the node.
 
 The driver owns the log. It turns calls, requests, responses and timers into events, passes them to the pure state
-machine (`quorum.py`) and performs the effects strictly in order. An effect that waits for the disk (quorum-state, a
-fetched snapshot) blocks all later effects, although the state machine may already take the next event: nothing is sent
-or written before the state that it depends on is durable. Log syncs block nothing: appends go to the page cache
-immediately, and `syncing.py` makes them durable.
+machine (`quorum.py`) and performs the effects strictly in order. An effect that waits for the disk, such as writing
+quorum-state or a fetched snapshot, blocks all later effects. The state machine may process further events meanwhile. So
+nothing is sent or written before the state that it depends on is durable. Log syncs block nothing: appends go to the
+page cache immediately, and `syncing.py` makes them durable.
 
-An exception in a step or an effect is fatal, because state and log may differ, and a failed fsync must not be retried.
-The driver then stops, and `on_fault` must stop the process. Counterparts in Kafka: KafkaRaftClientDriver, the outer
-parts of KafkaRaftClient.
+An exception in a step or an effect is fatal, because the state machine may no longer match the log, and because a
+failed fsync must not be retried. The driver then stops, and `on_fault` must stop the process. Counterparts in Kafka:
+KafkaRaftClientDriver, the outer parts of KafkaRaftClient.
 """
 
 from __future__ import annotations
@@ -104,7 +104,8 @@ COMMITTED_SYNC_PAUSE_S = 0.5
 NO_SPACE_RETRY_S = 0.5
 SENT_OFFSETS_KEPT = 32
 QUEUED_EFFECTS_MAX = 1000
-"""The number of queued effects at which a node pauses, unless it is the leader.
+"""The number of queued effects (actions that the Raft state machine has requested) at which a node pauses. A leader
+never pauses.
 
 Effects pile up while the disk hangs or is full, which may last for days. A paused node rejects requests and stops its
 timers, so the other nodes see it as a frozen process.
@@ -119,8 +120,8 @@ class Clock(Protocol):
 class Transport(Protocol):
     """Sends Raft requests to the other members.
 
-    The transport picks the API version. It raises UnsupportedVersionError if the peer supports no version that can
-    carry the request. Any other failure is an OSError, a TimeoutError or an ApiError.
+    The transport picks the API version. The transport raises UnsupportedVersionError if the peer supports no version
+    that can carry the request. Any other failure is an OSError, a TimeoutError or an ApiError.
     """
 
     def send(self, node: Node, request: Message) -> Awaitable[Message]: ...
@@ -143,7 +144,9 @@ class LeaderAndEpoch(NamedTuple):
 
 
 class RaftDriver:
-    """One member of the metadata quorum."""
+    """Runs one member of the metadata quorum: passes events to the Raft state machine, and performs the I/O that the
+    state machine requests.
+    """
 
     def __init__(
         self,
@@ -196,7 +199,7 @@ class RaftDriver:
         self._unawaited: set[int] = set()
         """The base offsets of the uncommitted batches that do not need an immediate sync.
 
-        These are the NoOpRecords that an idle controller writes in a quorum of one. No request waits for them.
+        These are the NoOpRecords that an idle controller writes in a quorum of one. No request waits for these batches.
         """
         # For metrics: entries appended as leader, and their commit latency.
         self._uncommitted: deque[tuple[int, float]] = deque()
@@ -221,9 +224,10 @@ class RaftDriver:
     # ---- lifecycle
 
     async def start(self) -> None:
-        """Loads the Raft state from disk and joins the quorum.
+        """Loads the Raft state from disk, and starts to take part in the quorum.
 
-        A sole voter is the leader when this returns, or as soon as its first records are synced.
+        If this node is the only voter, it is the leader when this method returns, or at the latest when its first
+        records are synced.
         """
         assert self._quorum is None
         outline = self._log.outline()
@@ -249,8 +253,8 @@ class RaftDriver:
     async def close(self, timeout_ms: float | None = None, nobody_left: asyncio.Future[None] | None = None) -> None:
         """Hands over leadership if possible, syncs the log, and stops the driver.
 
-        After a fatal error, the handover and the sync are skipped. The caller can end the wait for a new leader early
-        by completing the future `nobody_left`, when no other voter is left to take over.
+        After a fatal error, the handover and the sync are skipped. If no other voter is left to take over, the caller
+        can complete the future `nobody_left`. That ends the wait for a new leader early.
         """
         if self._is_closed:
             return
@@ -321,7 +325,7 @@ class RaftDriver:
         """The seconds since any leader last responded to this node. The value is 0 on the leader itself, and infinity
         if no leader has ever responded.
 
-        Holding an election, or learning a leader's id from an election, does not reset it.
+        Holding an election, or learning a leader's id from an election, does not reset this time.
         """
         quorum = self._quorum
         if quorum is None:
@@ -330,7 +334,8 @@ class RaftDriver:
 
     @property
     def responsive_leader_id(self) -> int | None:
-        """The leader's id, or None if there is no leader or it has been silent for longer than the fetch timeout.
+        """The leader's id, or None if there is no leader or the leader has been silent for longer than the fetch
+        timeout.
 
         Unlike this property, `leader_and_epoch` may name a dead leader. That happens when this voter fails to win an
         election, and goes back to following its last known leader.
@@ -375,7 +380,7 @@ class RaftDriver:
 
     @property
     def voted_id(self) -> int:
-        """The id that this node voted for in this epoch, or -1."""
+        """The id of the node that this node voted for in the current epoch, or -1 if it has not voted."""
         state = self._started.state
         if isinstance(state, Leader):
             return self.node_id
@@ -385,7 +390,7 @@ class RaftDriver:
     def high_watermark(self) -> int | None:
         """The offset below which all records are committed.
 
-        It is None until learned from the quorum, and never decreases.
+        The value is None until this node has learned it from the quorum. It never decreases.
         """
         return self._high_watermark
 
@@ -429,7 +434,9 @@ class RaftDriver:
     # ---- API for the state machines
 
     def register(self, listener: Listener) -> None:
-        """Registers a listener, which receives the log from its start."""
+        """Registers a listener. The listener receives the latest snapshot, if there is one, and then all later
+        committed records.
+        """
         context = ListenerContext(listener, self, self._leader if self._leader.epoch > 0 else None, self._fail)
         self._listener_contexts[id(listener)] = context
         context.start()
@@ -440,8 +447,8 @@ class RaftDriver:
     def schedule_append(self, epoch: int, batch: DataBatch) -> int:
         """Appends a batch to the metadata log atomically, and returns its last offset.
 
-        The batch is committed when the high watermark passes that offset. If leadership is lost first, it may never be
-        committed. Raises NotLeaderError unless this node leads `epoch`.
+        The batch is committed when the high watermark passes that offset. If this node loses the leadership before
+        that, the batch may never be committed. Raises NotLeaderError unless this node leads `epoch`.
         """
         quorum = self._quorum
         if quorum is None or self._fault is not None or not quorum.is_leader or epoch < quorum.epoch:
@@ -470,7 +477,9 @@ class RaftDriver:
         self._step(ResignRequested(epoch))
 
     def use_addresses(self, addresses: Mapping[int, Address]) -> None:
-        """Sets member addresses to try before those in the voter set. They also replace the bootstrap servers."""
+        """Sets addresses of quorum members that are tried before the addresses in the voter set. The new addresses also
+        replace the bootstrap servers.
+        """
         self._addresses.replace(addresses)
         if addresses:
             self._step(BootstrapServersChanged(tuple(addresses.values())))
@@ -493,10 +502,10 @@ class RaftDriver:
             raise ApiError(error)
 
     def create_snapshot(self, snapshot_id: OffsetAndEpoch, timestamp: int) -> MetadataSnapshotWriter | None:
-        """Returns a writer for a snapshot of all records below `snapshot_id.offset`, which must be committed.
+        """Returns a writer for a snapshot of all records below `snapshot_id.offset`. Those records must be committed.
 
-        `timestamp` is the timestamp of the last of those records. Returns None if the snapshot already exists, if the
-        log start is past the offset, or if no batch begins at the offset.
+        `timestamp` is the timestamp of the last of those records. Returns None in three cases: the snapshot already
+        exists, the log starts after the snapshot's offset, or no batch begins at that offset.
         """
         quorum = self._started
         outline = quorum.outline
@@ -524,10 +533,10 @@ class RaftDriver:
             return False
 
     async def _freeze_snapshot(self, raw: RawSnapshotWriter) -> None:
-        """Makes a snapshot durable, after syncing the log up to its offset.
+        """Makes a snapshot durable, after syncing the log up to the snapshot's offset.
 
-        The log is synced first, because recovery after a crash starts at the snapshot, and assumes that everything
-        before it is intact.
+        The log is synced first, because recovery after a crash starts at the snapshot, and assumes that the log before
+        the snapshot is intact.
         """
         if self._started.synced_offset < raw.snapshot_id.offset:
             await self._syncer.wait_for(raw.snapshot_id.offset)
@@ -589,7 +598,8 @@ class RaftDriver:
 
     @property
     def _is_paused(self) -> bool:
-        """Whether this member has stopped its timers and rejects requests, because too many effects wait for the disk.
+        """Whether this member has stopped its timers and rejects requests, because too many effects (actions that the
+        state machine has requested) wait for the disk.
 
         A leader never pauses, since it needs its timer to resign.
         """
@@ -618,7 +628,7 @@ class RaftDriver:
         self._cleaner = asyncio.get_running_loop().call_later(CLEAN_INTERVAL_MS / 1000, self._clean)
 
     def _clean(self) -> None:
-        """Deletes old parts of the metadata log according to retention, as far as snapshots cover them."""
+        """Deletes the old parts of the metadata log that are past retention and are covered by a snapshot."""
         self._schedule_clean()
         if self._fault is not None or self._blocked_on is not None:
             return
@@ -633,7 +643,9 @@ class RaftDriver:
     # ---- effects
 
     def _perform_all(self) -> None:
-        """Performs the queued effects in order. New effects that arise meanwhile join the end of the queue."""
+        """Performs the queued effects (actions that the Raft state machine has requested) in order. New effects that
+        arise meanwhile join the end of the queue.
+        """
         if self._is_performing:
             return
         self._is_performing = True
@@ -651,7 +663,7 @@ class RaftDriver:
             self._is_performing = False
 
     async def _wait_for_space(self, reason: NoSpaceError) -> None:
-        """Sleeps briefly before an append that failed for lack of disk space is retried.
+        """Sleeps briefly after an append has failed for lack of disk space. The append is then retried.
 
         Meanwhile no records are acknowledged, and the rest of the process keeps running without new metadata.
         """
@@ -661,7 +673,7 @@ class RaftDriver:
         await asyncio.sleep(NO_SPACE_RETRY_S)
 
     def _block_on(self, work: Awaitable[None]) -> None:
-        """Postpones all further Raft effects until `work` is done."""
+        """Postpones all further effects (actions that the Raft state machine has requested) until `work` is done."""
         self._blocked_on = asyncio.ensure_future(work)
         self._blocked_on.add_done_callback(self._on_unblocked)
 
@@ -777,7 +789,8 @@ class RaftDriver:
         return self._started.synced_offset
 
     def _store_committed_offset(self) -> None:
-        """Stores the committed offset on disk, so that this node refuses to truncate below it after a restart.
+        """Stores the committed offset on disk, so that this node refuses to truncate the log below that offset after a
+        restart.
 
         On an idle sole voter, the stored offset does not cover the NoOpRecords at the end of the log. A copy of the
         running node's directory can easily lack the newest of these records. Their loss should not count as an error,
@@ -793,7 +806,7 @@ class RaftDriver:
                 self._spawn(self._sync_committed_offset(job))
 
     async def _sync_committed_offset(self, job: Callable[[], None] | None) -> None:
-        """Syncs the stored committed offset in the background.
+        """Syncs the file with the committed offset to disk, in the background.
 
         Commits never wait for this sync. There is a pause between two such syncs, to limit the load on a busy disk.
         """

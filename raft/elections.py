@@ -1,9 +1,9 @@
 """Leader election: the requests and responses of Vote, BeginQuorumEpoch and EndQuorumEpoch.
 
 Each request is validated in the same order as in Kafka, because clients distinguish the errors. The order is: cluster
-id, partition, field values, epoch, and finally whether the request is addressed to this replica. So a newer epoch is
-adopted even if that last check fails. Counterparts in Kafka: the three handlers in KafkaRaftClient; `canGrantVote` of
-its states.
+id, partition, field values, epoch, and finally whether the request is addressed to this replica. So this node adopts a
+newer epoch even from a request that is addressed to another replica. Counterparts in Kafka: the three handlers in
+KafkaRaftClient; `canGrantVote` of its states.
 """
 
 from __future__ import annotations
@@ -88,7 +88,7 @@ def on_vote_request(quorum: Quorum, event: RequestArrived, request: VoteRequest)
 def _check_vote(quorum: Quorum, partition: VoteRequest.PartitionData) -> ErrorCode:
     """Validates the epochs and the offset in a Vote request.
 
-    The candidate's epoch must be above the last epoch in its log; in a pre-vote the two may be equal.
+    The candidate's epoch must be above the last epoch in its log; in a pre-vote, the two epochs may be equal.
     """
     limit = partition.replica_epoch if partition.pre_vote else partition.replica_epoch - 1
     if partition.last_offset < 0 or not 0 <= partition.last_offset_epoch <= limit:
@@ -157,8 +157,9 @@ def on_vote_response(quorum: Quorum, event: ResponseArrived, response: VoteRespo
 
 
 def lose_pre_vote(quorum: Quorum, prospective: Prospective) -> None:
-    """Handles a lost pre-vote: follows the last known leader again if its address is known, or else waits
-    for a leader.
+    """Handles a pre-vote that this node has lost.
+
+    If the address of the last leader is known, this node follows that leader again. Otherwise it waits for a leader.
     """
     leader_id = prospective.leader_id
     if leader_id is not None and leader_id != quorum.config.node_id and prospective.leader_endpoints:
@@ -171,7 +172,9 @@ def lose_pre_vote(quorum: Quorum, prospective: Prospective) -> None:
 
 
 def send_begin_quorum_epochs(quorum: Quorum, leader: Leader) -> float:
-    """Announces this leader to the voters that are not fetching. Returns when to check them again."""
+    """Announces this leader to the voters that are not fetching. Returns the time at which to check those voters
+    again.
+    """
     if quorum.membership.voters.ids == [leader.leader_id]:
         return INFINITY
     if quorum.now.ms >= leader.begin_quorum_at_ms:
@@ -256,9 +259,9 @@ def on_end_quorum_epoch_request(quorum: Quorum, event: RequestArrived, request: 
 def _election_backoff_ms(quorum: Quorum, candidates: Sequence[ReplicaKey]) -> float:
     """Returns how long this node waits before it starts an election, after the leader has resigned.
 
-    `candidates` are the leader's preferred successors, starting with the one that has the most complete log. The first
-    candidate does not wait. From the second on, the wait doubles with each position. So the most complete log is likely
-    to win.
+    `candidates` are the leader's preferred successors, ordered from the most complete log to the least complete. The
+    first candidate does not wait. From the second on, the wait doubles with each position. So the candidate with the
+    most complete log is likely to win.
     """
     position = next((i for i, key in enumerate(candidates) if key.matches(quorum.config.replica_key)), len(candidates))
     maximum_ms = quorum.config.election_backoff_max_ms
@@ -313,7 +316,8 @@ def _handle_common(
 def on_request_failed(quorum: Quorum, event: ResponseArrived) -> None:
     """Handles a request that got no response.
 
-    If it failed because the voter's release is too old for pre-votes, this node becomes a candidate at once.
+    If the request was a pre-vote, and the receiver runs a release that does not support pre-votes, this node becomes a
+    candidate at once.
     """
     if event.error == ErrorCode.UNSUPPORTED_VERSION and isinstance(quorum.state, Prospective):
         quorum.transition_to_candidate()
@@ -325,13 +329,14 @@ def on_request_failed(quorum: Quorum, event: ResponseArrived) -> None:
 
 
 def _on_refused(quorum: Quorum, node_id: int) -> None:
-    """Brings the next election forward if the leader refuses connections, which suggests that its process has died.
+    """Starts the next election early if the leader refuses connections, which suggests that the leader's process has
+    died.
 
     Kafka waits for the whole fetch timeout in this case. Waiting gains nothing, because a leader that restarts is no
     longer the leader. From now on, this voter may also grant pre-votes to others.
 
     The leader may still be alive, behind a firewall that blocks only this voter. The other voters then reject this
-    voter's pre-vote. After a few tries, it falls back to waiting for the fetch timeout.
+    voter's pre-vote. After a few tries, this voter falls back to waiting for the fetch timeout.
     """
     follower = quorum.state
     if not isinstance(follower, Follower) or follower.leader_id != node_id:

@@ -3,7 +3,7 @@
 `Quorum.step(event, now)` returns a list of effects that must be performed strictly in order: that order is the
 durability contract. `PersistElection` and the snapshot effects must be on disk before any later effect is performed, so
 a vote or an epoch is durable before it is sent. Only `SyncLog` is asynchronous: a `LogSynced` event reports its
-completion, and until then unsynced records count as not written.
+completion, and until then Raft does not count the records as stored.
 """
 
 from __future__ import annotations
@@ -59,12 +59,13 @@ class QuorumConfig(msgspec.Struct, frozen=True):
     retry_backoff_ms: int = 20
     auto_join: bool = False
     lost_end: OffsetAndEpoch | None = None
-    """The offset and epoch at which the log ended before corruption cost it some records.
+    """The offset and epoch at which this node's metadata log ended before it lost records through corruption.
 
     None if the log has lost no records. UNKNOWN_END if it has lost records, but its former end is unknown.
     """
     stored_committed_offset: int = 0
-    """The committed offset that this node stored on disk before its last restart. The true offset may be higher.
+    """The committed offset that this node stored on disk before its last restart. The true committed offset may be
+    higher.
 
     The log is never truncated below this offset. The value is not used to initialize the high watermark.
     """
@@ -89,13 +90,13 @@ class TimePassed(msgspec.Struct, frozen=True):
 
 
 class NewClusterAllowed(msgspec.Struct, frozen=True):
-    """Event: from now on, this member may start an election even if its log is empty."""
+    """Event: from now on, this member may start an election even if its log is empty, which creates a new cluster."""
 
 
 class RequestArrived(msgspec.Struct, frozen=True):
     """Event: a peer or a client has sent a request.
 
-    Exactly one `SendResponse` or `SendRecords` effect with this id follows, now or later.
+    Exactly one `SendResponse` or `SendRecords` effect with the same request id follows, now or later.
     """
 
     request_id: int
@@ -115,7 +116,7 @@ class ResponseArrived(msgspec.Struct, frozen=True):
 
 
 class BatchAppended(msgspec.Struct, frozen=True):
-    """Event: the controller on this leader appends a batch.
+    """Event: this node is the leader, and its controller appends a batch to the metadata log.
 
     The batch must start at the log end offset and carry the current epoch.
     """
@@ -128,8 +129,8 @@ class BatchAppended(msgspec.Struct, frozen=True):
 class LogSynced(msgspec.Struct, frozen=True):
     """Event: a sync has finished, so everything below `end_offset` is durable.
 
-    `truncations` is the number of times that the log had been truncated when the sync began. If the current number is
-    higher, the log was truncated during the sync, and `end_offset` is out of date.
+    `truncations` is the number of times that the log had been truncated when the sync began. If the log has been
+    truncated more often by now, the log was truncated during the sync, and `end_offset` is out of date.
     """
 
     end_offset: int
@@ -145,8 +146,8 @@ class SnapshotCreated(msgspec.Struct, frozen=True):
 class IdleEndReleased(msgspec.Struct, frozen=True):
     """Event: the records from `offset` on may be truncated, although they were committed.
 
-    The driver sends this in reply to a `ReleaseIdleEnd` effect. It has checked that the records change no metadata, and
-    has lowered the committed offset on disk accordingly.
+    The driver sends this in reply to a `ReleaseIdleEnd` effect. The driver has checked that the records change no
+    metadata, and has lowered the committed offset on disk accordingly.
     """
 
     offset: int
@@ -155,7 +156,7 @@ class IdleEndReleased(msgspec.Struct, frozen=True):
 class SnapshotInstalled(msgspec.Struct, frozen=True):
     """Event: the snapshot fetched from the leader is durable and visible.
 
-    `kraft_version` and `voters` come from its control records.
+    `kraft_version` and `voters` come from the snapshot's control records.
     """
 
     snapshot_id: OffsetAndEpoch
@@ -164,7 +165,7 @@ class SnapshotInstalled(msgspec.Struct, frozen=True):
 
 
 class LogCleaned(msgspec.Struct, frozen=True):
-    """Event: retention allows the deletion of everything before this snapshot."""
+    """Event: retention allows the deletion of all segments and snapshots before the snapshot `snapshot_id`."""
 
     snapshot_id: OffsetAndEpoch
 
@@ -249,7 +250,7 @@ class AppendAsFollower(msgspec.Struct, frozen=True):
 class SyncLog(msgspec.Struct, frozen=True):
     """Effect: sync the log up to its end.
 
-    A `LogSynced` event reports completion, and one sync may serve many `SyncLog` effects.
+    A `LogSynced` event reports completion, and one sync may satisfy many `SyncLog` effects.
     """
 
     end_offset: int
@@ -284,7 +285,7 @@ class ChangeLeader(msgspec.Struct, frozen=True):
     """Effect: notify the listeners of a new leader or epoch.
 
     If this node is the new leader, `start_offset` is the first offset of its epoch. A listener is then notified only
-    after it has read past that offset, so that it has seen all records of earlier epochs. On other nodes,
+    after it has read past that offset. By then, it has seen all records of earlier epochs. On other nodes,
     `start_offset` is not set.
     """
 
@@ -318,8 +319,8 @@ class SendRecords(msgspec.Struct, frozen=True):
 
 
 class SendSnapshot(msgspec.Struct, frozen=True):
-    """Effect: respond to a FetchSnapshot with a slice of the snapshot, or with SNAPSHOT_NOT_FOUND or
-    POSITION_OUT_OF_RANGE.
+    """Effect: respond to a FetchSnapshot with a slice of the snapshot. The response may instead be the error
+    SNAPSHOT_NOT_FOUND or POSITION_OUT_OF_RANGE.
     """
 
     request_id: int
@@ -354,7 +355,7 @@ class AbandonSnapshot(msgspec.Struct, frozen=True):
 
 
 class DeleteBefore(msgspec.Struct, frozen=True):
-    """Effect: delete the segments and snapshots before this snapshot."""
+    """Effect: delete the segments and snapshots before the snapshot `snapshot_id`."""
 
     snapshot_id: OffsetAndEpoch
 
@@ -395,7 +396,8 @@ class QuorumInvariantError(Exception):
 
 
 class DuplicateNodeIdError(Exception):
-    """Raised when another process with this node's id leads the quorum or has replaced this node.
+    """Raised when another process has the same node id as this node, and either leads the quorum or has replaced this
+    node.
 
     The message is written for the operator.
     """

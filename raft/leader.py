@@ -30,7 +30,8 @@ TRACKED_DIRECTORIES_MAX = 1000
 class ReplicaProgress:
     """The leader's record of how far one replica has fetched.
 
-    `end_offset` is None until the replica has fetched in this epoch. DescribeQuorum shows the two timestamps.
+    `end_offset` is None until the replica has fetched in this epoch. DescribeQuorum shows the timestamps of the
+    replica's last fetch, and of the last time that it was caught up.
     """
 
     key: ReplicaKey
@@ -58,8 +59,8 @@ class ReplicaProgress:
 class PendingAddVoter:
     """An AddRaftVoter request in progress.
 
-    It first waits for the new voter's ApiVersions response (`last_offset` is None), and then for the VotersRecord to be
-    committed.
+    The request first waits for the new voter's ApiVersions response. During that phase, `last_offset` is None. The
+    request then waits for the VotersRecord to be committed.
     """
 
     request_id: int
@@ -117,7 +118,8 @@ class Leader:
 
     @property
     def majority_heard_ms(self) -> float:
-        """The last time at which a majority of voters had contacted this leader, by fetching or by electing it.
+        """The last time at which a majority of voters had contacted this leader, either with a fetch or with their
+        votes in the election.
 
         Infinity for a sole voter, which is a majority by itself.
         """
@@ -130,7 +132,7 @@ class Leader:
         return voter is not None and voter.key.matches(key)
 
     def progress(self, key: ReplicaKey) -> ReplicaProgress:
-        """Returns the progress of a replica, as voter or observer. A new replica gets an entry."""
+        """Returns how far a voter or observer has fetched. For an unknown replica, an empty entry is created first."""
         if self.is_voter(key):
             return self.voters[key.id]
         return self.observers.setdefault(key, ReplicaProgress(key))
@@ -161,7 +163,7 @@ class Leader:
         return self.observers.get(key) or ReplicaProgress(key)
 
     def active_observers(self, now: Now) -> list[ReplicaProgress]:
-        """Returns the observers that have fetched in the last five minutes, and drops the others."""
+        """Returns the observers that have fetched in the last five minutes, and forgets all other observers."""
         for key, progress in list(self.observers.items()):
             if now.ms - progress.last_fetch_ms >= OBSERVER_SESSION_TIMEOUT_MS and key != self.local.key:
                 del self.observers[key]
@@ -170,8 +172,8 @@ class Leader:
     def duplicate_directories(self, key: ReplicaKey) -> tuple[Uuid | None, Uuid | None] | None:
         """Records the directory id of a fetch, to detect two processes that share one node id.
 
-        Two such processes take turns, so their node id fetches with the directory ids A, B, A. The result is then (A,
-        B), and otherwise None. A node that has got a new disk fetches with A, B, B, and is not reported.
+        Two such processes fetch alternately, so the leader sees the directory ids A, B, A for one node id. The result
+        is then (A, B), and otherwise None. A node that has got a new disk fetches with A, B, B, and is not reported.
         """
         latest, before = self._directories.get(key.id, (None, None))
         if key.directory_id == latest or len(self._directories) > TRACKED_DIRECTORIES_MAX:
@@ -191,7 +193,8 @@ class Leader:
     def is_caught_up(self, key: ReplicaKey, now: Now) -> bool:
         """Whether an observer is ready to become a voter.
 
-        It must have reached the log end at least once, and have fetched within the last hour.
+        The observer must have caught up with the leader's log at least once, and must have fetched within the last
+        hour.
         """
         progress = self.observers.get(key)
         return (
@@ -209,20 +212,20 @@ class Leader:
         ]
 
     def successors(self) -> list[ReplicaKey]:
-        """Returns the other voters, the one with the most complete log first."""
+        """Returns the other voters, sorted so that the voter with the most complete log comes first."""
         return [progress.key for progress in self._by_descending_offset() if not progress.key.matches(self.local.key)]
 
     # ---- high watermark
 
     def on_local_sync(self, end_offset: int) -> bool:
-        """Records that the leader's own log is durable to `end_offset`. Returns True if the high watermark rose."""
+        """Records that the leader's own log is durable up to `end_offset`. Returns True if the high watermark rose."""
         progress = self.progress(self.local.key)
         assert progress.end_offset is None or progress.end_offset <= end_offset, (progress, end_offset)
         progress.end_offset = end_offset
         return self.maybe_advance_high_watermark()
 
     def on_fetch(self, key: ReplicaKey, fetch_offset: int, leader_end_offset: int, now: Now) -> bool:
-        """Records that a replica's log is durable to `fetch_offset`. Returns True if the high watermark rose."""
+        """Records that a replica's log is durable up to `fetch_offset`. Returns True if the high watermark rose."""
         self.progress(key).on_fetch(fetch_offset, leader_end_offset, now)
         self.on_voter_heard(key, now)
         return self.is_voter(key) and self.maybe_advance_high_watermark()
@@ -250,7 +253,9 @@ class Leader:
         return float("inf") if len(self.voters) == 1 and self.leader_id in self.voters else self.check_quorum_at_ms
 
     def on_voter_heard(self, key: ReplicaKey, now: Now) -> None:
-        """Records a voter's fetch. Once a majority has fetched, the check-quorum deadline is extended."""
+        """Records a voter's fetch. Once a majority has fetched, the deadline at which this leader would resign
+        (check-quorum) is extended.
+        """
         if self.is_voter(key):
             self._fetched_voters.add(key.id)
         majority = len(self.voters) // 2 + 1
@@ -265,7 +270,7 @@ class Leader:
 class Resigned:
     """The state of a leader that has stepped down in this epoch.
 
-    It sends EndQuorumEpoch until each voter has acknowledged it.
+    The node sends EndQuorumEpoch to each voter until that voter has acknowledged the request.
     """
 
     epoch: int

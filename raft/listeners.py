@@ -1,10 +1,11 @@
 """Delivers snapshots, committed batches and leader changes, in order, to the state machines on top of Raft.
 
-A new listener gets the latest snapshot, then the log from there to the high watermark, and then all later commits. It
-is notified of this node's own leadership only after it has read the epoch's first record, and so all records of earlier
-epochs; other leader changes are delivered as soon as they are known. Batches that this node appended are passed on as
-the original objects. All others are read from the log and decoded lazily, record by record, so that a large batch does
-not block the event loop. Counterparts in Kafka: RaftClient.Listener, ListenerContext, BatchReader.
+A new listener gets the latest snapshot, then the log from there to the high watermark, and then all later commits. When
+this node becomes the leader, a listener is notified only after it has read the new epoch's first record, and so all
+records of earlier epochs. Other leader changes are delivered as soon as they are known. Batches that this node appended
+are passed on as the original objects. All other batches are read from the log and decoded lazily, record by record, so
+that a large batch does not block the event loop. Counterparts in Kafka: RaftClient.Listener, ListenerContext,
+BatchReader.
 """
 
 from __future__ import annotations
@@ -32,7 +33,9 @@ VersionedRecord = tuple[Message, int]
 
 
 class LazyRecords(Sequence[VersionedRecord]):
-    """The records of a batch, decoded again on each iteration. Raises DecodeError at an unknown record."""
+    """The records of a batch, decoded again on each iteration. Iteration raises DecodeError at a record of an unknown
+    type.
+    """
 
     __slots__ = ("_batch",)
 
@@ -54,7 +57,7 @@ class LazyRecords(Sequence[VersionedRecord]):
 
 
 class CommittedBatch(msgspec.Struct, frozen=True):
-    """One batch of the log: metadata records, or the control records of Raft, never both."""
+    """One committed batch of the metadata log. It has either metadata records or Raft's control records, never both."""
 
     base_offset: int
     last_offset: int
@@ -66,7 +69,11 @@ class CommittedBatch(msgspec.Struct, frozen=True):
 
 
 def committed_batch(batch: RecordBatch, records: Sequence[VersionedRecord] | None = None) -> CommittedBatch:
-    """Wraps a batch of the log. `records` are the objects that it was built from, if available."""
+    """Converts a batch of the metadata log to a `CommittedBatch`.
+
+    If the caller still has the record objects from which the batch was built, it passes them as `records`. That saves
+    decoding them.
+    """
     is_control = batch.is_control
     return CommittedBatch(
         batch.base_offset,
@@ -88,7 +95,7 @@ class Listener(Protocol):
     def on_commit(self, batch: CommittedBatch) -> None: ...
 
     def on_load_snapshot(self, snapshot: LoadedSnapshot) -> None:
-        """Replaces the whole state with the snapshot."""
+        """Replaces the listener's whole state with the content of the snapshot."""
         ...
 
     def on_leader_change(self, leader_id: int | None, epoch: int) -> None: ...
@@ -112,7 +119,7 @@ class CommittedLog(Protocol):
 class BatchCache:
     """Caches the newest batches that this node has appended as leader, by base offset.
 
-    Listeners then need not read them from the log and decode them.
+    Listeners then need not read these batches from the log and decode them.
     """
 
     def __init__(self) -> None:
@@ -135,7 +142,7 @@ class BatchCache:
 
 
 class ListenerContext:
-    """Keeps one listener up to date, in its own task."""
+    """Delivers snapshots, committed batches and leader changes to one listener, in a separate asyncio task."""
 
     def __init__(
         self,

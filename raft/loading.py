@@ -41,7 +41,8 @@ def load_membership(log: ReplicatedLog, outline: LogOutline, static_voters: Vote
 def load_first_checksums(log: ReplicatedLog, outline: LogOutline) -> None:
     """Reads the CRC of each recent epoch's first batch into `outline.first_checksums`.
 
-    An epoch whose first batch is deleted or damaged gets no checksum, and is not compared with other members.
+    An epoch whose first batch is deleted or damaged gets no checksum, and so is not compared with the same epoch in
+    other members' logs.
     """
     for epoch, start_offset in outline.epochs[-FIRST_CHECKSUMS_MAX:]:
         with suppress(ApiError, DecodeError):

@@ -2,7 +2,7 @@
 
 The state machine never touches the log. It keeps a `LogOutline` (offsets, epochs, snapshot ids) and updates it as it
 emits effects, so it always knows the state of the log after the pending effects. After appends, the driver asserts that
-the two agree. Counterparts in Kafka: RaftLog, LeaderEpochFileCache, ValidOffsetAndEpoch.
+the outline matches the real log. Counterparts in Kafka: RaftLog, LeaderEpochFileCache, ValidOffsetAndEpoch.
 
     Invariants: start_offset <= end_offset; epochs and their start offsets ascend; if start_offset > 0, a snapshot
     covers it.
@@ -31,7 +31,9 @@ class ValidationKind(Enum):
 
 
 class Validation(NamedTuple):
-    """The result of comparing a follower's log end with this log: it is valid, has diverged, or needs a snapshot.
+    """The result of comparing the end of a follower's log with the leader's log.
+
+    The follower's log is valid, or has diverged, or must be replaced by a snapshot.
 
     `at` is the point of divergence, or the id of the snapshot.
     """
@@ -108,7 +110,9 @@ class LogOutline:
         assert epoch == self.epochs[-1].epoch, (self, epoch)
 
     def end_offset_for_epoch(self, epoch: int) -> OffsetAndEpoch:
-        """Returns the highest epoch in the log that is not above `epoch`, and the offset at which that epoch ends."""
+        """Returns the latest epoch in the log that is at most `epoch`, together with the end offset of the returned
+        epoch.
+        """
         if not self.epochs or epoch > self.epochs[-1].epoch:
             return self.end
         if epoch == self.epochs[-1].epoch:
@@ -123,7 +127,9 @@ class LogOutline:
         return found
 
     def validate(self, offset: int, epoch: int, first_checksum: int | None = None) -> Validation:
-        """Checks whether a replica's log, which ends at `offset` with a record of `epoch`, is a prefix of this log."""
+        """Checks whether another replica's log is a prefix of this log. The replica's log ends at `offset`, and its
+        last record is from `epoch`.
+        """
         if self.start_offset == 0 and offset == 0:
             return Validation(ValidationKind.VALID, OffsetAndEpoch(0, 0))
         earliest = self.earliest_snapshot
@@ -161,7 +167,7 @@ class LogOutline:
         del self.epochs[bisect_left(self.epochs, offset, key=lambda entry: entry.start_offset) :]
 
     def truncate_to_snapshot(self, snapshot_id: OffsetAndEpoch) -> None:
-        """Drops all records, and restarts the log at the snapshot's end."""
+        """Updates the outline for a log that drops all its records, and restarts at the snapshot's end offset."""
         self.start_offset = self.end_offset = snapshot_id.offset
         self.epochs.clear()
         self.first_checksums.clear()
@@ -170,7 +176,8 @@ class LogOutline:
     def add_snapshot(self, snapshot_id: OffsetAndEpoch) -> None:
         """Adds a snapshot to the outline.
 
-        It is ignored if the log start offset has moved past it while it was being written.
+        The snapshot is ignored if the log start offset has moved past the snapshot's end while the file was being
+        written.
         """
         if snapshot_id not in self.snapshots and snapshot_id.offset >= self.start_offset:
             insort(self.snapshots, snapshot_id)
@@ -194,14 +201,16 @@ class LogOutline:
 class LogRange(Protocol):
     """A range of the log's bytes that starts at a batch boundary, and may end within a batch.
 
-    `read_nowait` returns None if it would block on the disk. `read` may block, and may run in another thread. It raises
-    ApiError if the log is damaged.
+    `read_nowait` returns None if it would block on the disk. `read` may block, and may run in another thread. `read`
+    raises ApiError if the log is damaged.
     """
 
     @property
     def base_offset(self) -> int:
-        """The base offset of the first batch, which may begin before the offset that was asked for. This may wait for
-        the disk."""
+        """The base offset of the range's first batch. It may be lower than the offset that was requested.
+
+        Reading this property may wait for the disk.
+        """
         ...
 
     def read_nowait(self) -> Buffer | None: ...
@@ -241,13 +250,13 @@ class NoSpaceError(Exception):
 class ReplicatedLog(Protocol):
     """The metadata log on disk, as the Raft driver uses it.
 
-    The driver is the only owner. Other threads may use only what the methods return: jobs, ranges of the log, and
-    snapshot files. A write that fails raises StorageError, and the log is not used again after that. Appends may also
-    raise NoSpaceError, which can be retried.
+    The driver is the only owner. Other threads may use only what the methods return: functions to run later, ranges of
+    the log, and snapshot files. A write that fails raises StorageError, and the log is not used again after that.
+    Appends may also raise NoSpaceError, which can be retried.
     """
 
     def outline(self) -> LogOutline:
-        """Returns a new outline of the log on disk."""
+        """Returns a new summary of the log on disk: its offsets, leader epochs and snapshot ids."""
         ...
 
     @property
@@ -265,7 +274,7 @@ class ReplicatedLog(Protocol):
         ...
 
     def append_as_leader(self, batches: Buffer, epoch: int) -> None:
-        """Appends batches whose offsets and leader epoch are already in place."""
+        """Appends batches whose offsets and leader epoch are already filled in."""
         ...
 
     def append_as_follower(self, batches: Sequence[Buffer], epoch: int) -> None:
@@ -275,7 +284,7 @@ class ReplicatedLog(Protocol):
     def read(self, start_offset: int, max_bytes: int, end_offset: int) -> LogRange:
         """Returns the part of the log from the batch that contains `start_offset` up to `end_offset`.
 
-        It is limited to `max_bytes`, but has at least one batch.
+        The result is limited to `max_bytes`, but has at least one batch.
         """
         ...
 
@@ -286,7 +295,7 @@ class ReplicatedLog(Protocol):
     def begin_sync(self) -> Callable[[], None]:
         """Returns a function that syncs everything appended before this call.
 
-        The function may run in any thread, but only one may run at a time.
+        The function may run in any thread, but only one such function may run at a time.
         """
         ...
 
@@ -306,7 +315,7 @@ class ReplicatedLog(Protocol):
     def store_committed_offset(self, offset: int) -> None:
         """Writes the committed offset to disk, without syncing it.
 
-        It tells later runs that the records below `offset` are committed and synced.
+        After a restart, the stored value shows that the records below `offset` are committed and synced.
         """
         ...
 
@@ -321,8 +330,9 @@ class ReplicatedLog(Protocol):
     def release_idle_end(self, offset: int) -> bool:
         """Prepares to truncate committed records from `offset` on, and returns whether that is allowed.
 
-        It is allowed only if all these records are readable and change no metadata, as with NoOpRecords. The committed
-        offset on disk and the snapshots are then adjusted to exclude the records. This waits for the disk.
+        The truncation is allowed only if all these records are readable and change no metadata, as with NoOpRecords.
+        The committed offset on disk and the snapshots are then adjusted to exclude the records. This waits for the
+        disk.
         """
         ...
 
@@ -339,16 +349,17 @@ class ReplicatedLog(Protocol):
         ...
 
     def delete_before(self, snapshot_id: OffsetAndEpoch) -> None:
-        """Drops the segments and snapshots that lie entirely before this snapshot.
+        """Drops the segments and snapshots that lie entirely before the snapshot `snapshot_id`.
 
         Their files stay on disk until the function from `take_deletions` runs.
         """
         ...
 
     def take_deletions(self, now_ms: int) -> Callable[[], None] | None:
-        """Returns a function that deletes the files of dropped segments and snapshots, or None if none is due.
+        """Returns a function that deletes the files of dropped segments and snapshots, or None if no file is due for
+        deletion.
 
-        It deletes only files that no read can still be using, and may run in any thread.
+        The function deletes only files that no read can still be using, and may run in any thread.
         """
         ...
 

@@ -3,8 +3,8 @@
 A change is one VotersRecord, which takes effect when it is appended. The next change may start only after that record
 is committed and the leader has committed a record of its own epoch, so any two successive majorities overlap. Under
 kraft.version 0, voters come from the configuration and cannot change; the leader only collects the details that voters
-report, for the upgrade to 1. Counterparts in Kafka: AddVoterHandler, RemoveVoterHandler, UpdateVoterHandler,
-KRaftVersionUpgrade, DescribeQuorum.
+report, which the upgrade to kraft.version 1 needs. Counterparts in Kafka: AddVoterHandler, RemoveVoterHandler,
+UpdateVoterHandler, KRaftVersionUpgrade, DescribeQuorum.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 EPOCH_LEAP: Final = 1000
-"""How much a voter adds to its epoch when all other voters are lost, and it is forced to continue alone.
+"""How much a voter adds to its epoch when it is forced to continue alone because all other voters are lost.
 
 The lost voters may have held elections that this voter missed. Its new epoch must be above all of theirs.
 """
@@ -110,8 +110,10 @@ class Refusal(NamedTuple):
 
 
 def _check_change(quorum: Quorum, request: AddRaftVoterRequest | RemoveRaftVoterRequest) -> Refusal | None:
-    """Checks that a request to add or remove a voter is for this cluster and its leader, and has a complete voter
-    key."""
+    """Validates a request to add or remove a voter. Returns the reason for rejecting it, or None if it is valid.
+
+    The request must be for this cluster, this node must be the leader, and the voter's key must include a directory id.
+    """
     if checks.is_wrong_cluster(quorum, request.cluster_id):
         reason = f"the request is for cluster {request.cluster_id}, this is {quorum.config.cluster_id}"
         return Refusal(ErrorCode.INCONSISTENT_CLUSTER_ID, reason)
@@ -376,7 +378,7 @@ def _voter_of(request: UpdateRaftVoterRequest) -> VoterNode:
 def maybe_update_voter(quorum: Quorum, follower: Follower) -> float | None:
     """Sends UpdateRaftVoter to the leader if this voter's endpoints or supported versions have changed.
 
-    Returns when to poll again, or None if nothing was sent, so that the caller can fetch instead.
+    Returns when to poll again. Returns None if no update is due, and the caller then sends a fetch instead.
     """
     if quorum.now.ms < follower.update_voter_at_ms:
         return None
@@ -397,8 +399,8 @@ def maybe_join(quorum: Quorum, follower: Follower) -> float | None:
     """Asks the leader to make this node a voter, if `controller.quorum.auto.join.enable` is set.
 
     The voter set may already have an entry with this node's id but another directory id, for example from a former
-    disk. This node then first asks the leader to remove that entry. But if the entry belongs to a node that has
-    replaced this one, no request is sent.
+    disk. This node then first asks the leader to remove that entry. But if the entry belongs to another machine or disk
+    that has replaced this node, no request is sent.
     """
     config = quorum.config
     is_due = (
@@ -433,7 +435,7 @@ def _find_replacement(quorum: Quorum) -> VoterNode | None:
 def check_not_replaced(quorum: Quorum) -> None:
     """Raises ReplacedNodeError if another voter has taken over this node's id.
 
-    Call this only when the log is up to date, because a later record may undo the replacement.
+    Call this only when the log is up to date, because a later record may make this node a voter again.
     """
     replacement = _find_replacement(quorum)
     if replacement is not None:
@@ -485,8 +487,8 @@ def on_remove_voter_response(quorum: Quorum, response: RemoveRaftVoterResponse) 
 def _on_join_response(code: int, expected: tuple[ErrorCode, ...]) -> bool:
     """Handles the leader's response to this node's automatic request to become a voter.
 
-    `expected` lists the errors that are normal, such as a busy leader. After one of those, this node simply asks again
-    later. Any other error makes this return False, which tells the caller to back off.
+    `expected` lists the errors that are normal, such as a busy leader. After such an error, this node simply asks again
+    later. For any other error, the result is False, which tells the caller to back off.
     """
     error = error_code(code)
     if error == ErrorCode.NONE or error in expected:
@@ -501,8 +503,8 @@ def _on_join_response(code: int, expected: tuple[ErrorCode, ...]) -> bool:
 def on_voters_lost(quorum: Quorum, event: VotersLost) -> None:
     """Makes this node the only voter if all other voters are lost, since no election could succeed otherwise.
 
-    Records that only the lost voters had are gone. Kafka has no such operation. The voters are still removed one per
-    VotersRecord, so that the log looks like one that Kafka could have written.
+    Records that only the lost voters had are gone. Kafka has no such operation. Each lost voter is still removed with
+    its own VotersRecord, so that the log looks like one that Kafka could have written.
     """
     voters = quorum.membership.voters
     others = [key for key in voters.keys if key.id != quorum.config.node_id]

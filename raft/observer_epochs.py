@@ -1,11 +1,12 @@
 """Lets an observer rejoin a quorum whose epoch has decreased because most voters were restored from old disks.
 
-A leader rejects a fetch from a later epoch. A voter then starts an election, but an observer would wait silently until
-the quorum happens to pass its epoch. So the observer sends its epoch in a tagged field, and the leader moves to that
-epoch, which Raft always allows. The next leader compares the two logs as usual (`committed_records.py`).
+A leader rejects a fetch that has a later epoch than its own. A rejected voter then starts an election, but an observer
+would wait silently until the quorum happens to pass its epoch. So the observer sends its epoch in a tagged field, and
+the leader moves to that epoch, which Raft always allows. The next leader compares the two logs as usual
+(`committed_records.py`).
 
-If no disk was restored, this does no harm. An observer learns its epochs from voters, so a later epoch then means that
-the leader has already been replaced.
+If no disk was restored, this does no harm. An observer learns its epochs from voters, so without a restore, a later
+epoch means that the leader has already been replaced.
 
 Observers that run Apache Kafka or an earlier release do not send the field, and so keep waiting. That is safer for
 them, because they would otherwise truncate their log to follow the diverged leader.
@@ -33,7 +34,8 @@ def add_observer_epoch(quorum: Quorum, request: FetchRequest) -> None:
 
 
 def catch_up_with_observer(quorum: Quorum, request: FetchRequest) -> None:
-    """Makes the leader step down and adopt an observer's epoch, if the observer's fetch reports a later one.
+    """Makes the leader step down and adopt an observer's epoch, if the observer's fetch reports a later epoch than the
+    leader's.
 
     The caller must have checked the request's cluster id.
     """

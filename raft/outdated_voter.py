@@ -1,7 +1,7 @@
 """Stops a node that wrongly believes it is the only voter.
 
-This happens if its disk is restored from a time before the quorum grew. A sole voter needs no votes and may know no
-other node's address, so it would never notice by itself.
+This happens if the node's disk is restored from a time before the quorum grew. A sole voter needs no votes and may know
+no other node's address, so it would never notice by itself.
 
 Each voter therefore adds two things to its requests: its committed voter set, and a log offset at which that set
 applies. A sole voter compares this offset with the offset at which it became the only voter. If the request's offset is
@@ -32,7 +32,8 @@ class CommittedVoters(NamedTuple):
 
 
 class OutdatedVoterError(QuorumInvariantError):
-    """Raised on a sole voter that learns that the cluster's real quorum has other voters.
+    """Raised on a node that believes it is the only voter, when it learns that the cluster's real quorum has other
+    voters.
 
     The node must not be restarted automatically. It would serve clients from its outdated metadata until the next
     request from another voter arrives.
@@ -49,7 +50,7 @@ def add_committed_voters(quorum: Quorum, request: Message) -> None:
 def check_committed_voters(quorum: Quorum, request: Message) -> None:
     """Raises OutdatedVoterError if a request shows that the quorum has grown without this node's knowledge.
 
-    The request must be from this cluster, and this node must be the only voter in its own log.
+    The request must be from this cluster, and this node's own log must list this node as the only voter.
     """
     if not quorum.is_leader:
         return  # A follower that copies the log from its start passes through the first voter set.
@@ -67,8 +68,8 @@ def check_committed_voters(quorum: Quorum, request: Message) -> None:
 def has_grown(own: ReplicaKey, voters: VoterSet, since_offset: int, theirs: CommittedVoters) -> bool:
     """Whether a peer's committed voter set, `theirs`, shows that this sole voter's log is outdated.
 
-    According to the local log, this node (`own`) has been the only voter since `since_offset`. That is outdated if
-    `theirs` applies at a later offset, and has this node together with other voters.
+    According to the local log, this node (`own`) has been the only voter since `since_offset`. The local log is
+    outdated if `theirs` applies at a later offset, and lists both this node and other voters.
     """
     if any(key in voters.removed for key in theirs.keys):
         return False  # Voters that were declared lost may have continued by themselves.

@@ -2,8 +2,9 @@
 
     step(event, now) -> effects        deadline: when to call step(TimePassed()) if nothing else happens
 
-It uses no clock, socket, file or task, and knows the log only by its outline. `TRANSITIONS` lists the allowed moves
-between the six states; `elections.py`, `replication.py`, `membership.py` and the poll functions here trigger them.
+It uses no clock, socket, file or task, and knows only a summary of the log (`LogOutline`). `TRANSITIONS` lists the
+allowed moves between the six states; `elections.py`, `replication.py`, `membership.py` and the poll functions here
+trigger these moves.
 
     Unattached   the leader of the epoch is unknown        Prospective  collects pre-votes
     Follower     fetches from the leader                   Candidate    collects votes in a new epoch
@@ -104,7 +105,7 @@ def _number_servers(servers: Sequence[Address]) -> list[Node]:
 class Quorum:
     """The Raft state machine of one quorum member.
 
-    `membership` and `outline` describe the log at startup, and this object takes ownership of them.
+    `membership` and `outline` describe the log at startup, and this object modifies both from then on.
     """
 
     def __init__(
@@ -166,7 +167,9 @@ class Quorum:
 
     @property
     def deadline_ms(self) -> float:
-        """When to call `step` at the latest, on the monotonic clock; infinity if only an event can change anything."""
+        """The latest time at which `step` must be called again, on the monotonic clock. Infinity if no timer is
+        pending.
+        """
         return self._deadline_ms
 
     @property
@@ -207,8 +210,8 @@ class Quorum:
     def must_sync_before_fetch(self) -> bool:
         """Whether this node must sync its log before each fetch.
 
-        That is required if the leader may count this node as a voter, because the leader takes a voter's fetch offset
-        as proof that the earlier records are durable.
+        The sync is required if the leader may count this node as a voter, because the leader takes a voter's fetch
+        offset as proof that the earlier records are durable.
         """
         return self.config.can_become_voter or self.is_voter
 
@@ -301,7 +304,10 @@ class Quorum:
         return self._finish()
 
     def _finish(self) -> list[Effect]:
-        """Polls the current state until it stops changing, and returns the effects."""
+        """Ends a step of the state machine, and returns the effects that the step has produced.
+
+        First it runs the actions that are due in the current state, and repeats that until the state no longer changes.
+        """
         replication.expire_pending_fetches(self)
         is_synced = self.synced_offset == self.outline.end_offset
         if is_synced and self.lost_end is not None and elections.is_up_to_date(self.outline.end, self.lost_end):
@@ -362,7 +368,7 @@ class Quorum:
             self.emit(PersistElection(election, version))
 
     def _drop_superseded_persist(self) -> None:
-        """Drops the last queued PersistElection effect, because a newer one is about to replace it.
+        """Drops the last queued PersistElection effect, because a newer PersistElection is about to replace it.
 
         This saves disk writes. For example, a sole voter goes from candidate to leader in one step, and writes the
         quorum-state file only once. Nothing is dropped if other I/O is already queued behind the old effect.
@@ -377,7 +383,7 @@ class Quorum:
     def _announce(self) -> None:
         """Notifies listeners of a new epoch or a newly known leader.
 
-        A resignation is not announced; listeners learn of it when the next epoch begins.
+        A resignation is not announced; listeners learn of the resignation when the next epoch begins.
         """
         state = self.state
         if isinstance(state, Resigned):
@@ -489,7 +495,8 @@ class Quorum:
         return self.now.ms + timeout_ms + self._random.randrange(0, timeout_ms)
 
     def may_start_early_election(self) -> bool:
-        """Counts an attempt to start an election before the fetch timeout, and returns whether it is allowed.
+        """Counts an attempt to start an election before the fetch timeout has expired. Returns whether the attempt is
+        allowed.
 
         Only a few such attempts are allowed in each epoch.
         """
@@ -501,9 +508,10 @@ class Quorum:
     def early_election_at_ms(self, leader_id: int) -> float:
         """Returns when this node should start an election, after the leader's process has died.
 
-        All voters notice the death at the same moment. If they all ran at once, they could split the vote, which costs
-        a whole election timeout. So they start one after another, in the order of their ids. The gap is long enough to
-        win an election, but short enough that little time is lost if a voter is down.
+        All voters notice the death at the same moment. If they all started an election at once, they could split the
+        vote, which costs a whole election timeout. So they start one after another, in the order of their ids. The
+        delay between two voters is long enough to win an election, but short enough that little time is lost if a voter
+        is down.
         """
         own_id = self.config.node_id
         turn = sum(voter_id < own_id for voter_id in self.membership.voters.ids if voter_id != leader_id)
@@ -512,8 +520,9 @@ class Quorum:
         return self.now.ms + wait_ms + self._random.randrange(0, max(1, timeout_ms // 20))
 
     def maybe_transition(self, leader_id: int | None, epoch: int, endpoints: Endpoints) -> bool:
-        """Adopts a newer epoch, or a newly discovered leader. Returns False, and changes nothing, if this contradicts
-        the known leader."""
+        """Adopts a newer epoch, or a newly discovered leader. Returns False, and changes nothing, if `leader_id`
+        contradicts the leader that this node knows for the epoch.
+        """
         if epoch < self.epoch:
             return True
         if not self._is_consistent(leader_id, epoch):
@@ -529,7 +538,7 @@ class Quorum:
         return True
 
     def correct_leader_address(self, endpoints: Endpoints) -> None:
-        """Replaces the leader's address with the address that the leader itself reports.
+        """Replaces the address that this node has for the leader with the address that the leader itself reports.
 
         The address in this node's log may be from before the leader moved.
         """
@@ -570,7 +579,7 @@ class Quorum:
     def transition_to_follower(self, epoch: int, leader_id: int, endpoints: Endpoints) -> None:
         """Becomes a follower of the leader at `endpoints`.
 
-        Within one epoch, this is called again only to add endpoints.
+        Within one epoch, this method is called again only when more of the leader's endpoints become known.
         """
         old = self.state
         assert leader_id != self.config.node_id and len(endpoints) > 0, (leader_id, endpoints)
@@ -613,8 +622,8 @@ class Quorum:
             self.connections.reset_all()
 
     def advance_nominee(self, nominee: Nominee) -> None:
-        """Advances the election if a majority has granted its vote: a prospective node becomes a candidate, and a
-        candidate the leader.
+        """Advances the election if a majority has voted for this node. A prospective node then becomes a candidate, and
+        a candidate becomes the leader.
         """
         if isinstance(nominee, Candidate):
             self._maybe_become_leader(nominee)
@@ -661,7 +670,9 @@ class Quorum:
         self.connections.reset_all()
 
     def add_vote(self, voted_key: ReplicaKey) -> None:
-        """Grants a candidate our vote for this epoch, and resets the election timer to give it time to win."""
+        """Grants a candidate this node's vote for the epoch. Resets the election timer, so that the candidate has time
+        to win.
+        """
         old = self.state
         assert isinstance(old, Unattached | Prospective) and old.voted_key is None and old.leader_id is None, old
         assert voted_key.id != self.config.node_id
@@ -685,7 +696,7 @@ class Quorum:
     # ---- time
 
     def _poll(self) -> float:
-        """Runs the current state's due actions, and returns when to poll again.
+        """Runs the actions that are due in the current Raft state, and returns when to poll again.
 
         If an action changed the state, the result is the current time, so that the new state is polled at once.
         """

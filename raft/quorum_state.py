@@ -1,8 +1,8 @@
 """The quorum-state file, Raft's persistent state: the epoch, its leader and this node's vote.
 
-The file has version 0 under kraft.version 0, and then version 1, byte for byte as Kafka writes it
-(`protocol/quorum_state.py`). It is replaced atomically and durably, so a crash leaves the old or the new one.
-Counterparts in Kafka: ElectionState, FileQuorumStateStore.
+The file has version 0 under kraft.version 0, and version 1 under kraft.version 1. Its bytes are the same as Kafka's
+(`protocol/quorum_state.py`). The file is replaced atomically and durably, so a crash leaves either the old or the new
+content. Counterparts in Kafka: ElectionState, FileQuorumStateStore.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ def encode(state: ElectionState, version: int) -> bytes:
 def decode(content: bytes) -> ElectionState:
     """Parses the content of a quorum-state file.
 
-    Raises QuorumStateError in the cases in which Kafka refuses to start.
+    Raises QuorumStateError for any content with which Kafka would refuse to start.
     """
     try:
         data, _ = decode_quorum_state(content)
@@ -92,7 +92,7 @@ class QuorumStateFile:
     def read(self) -> ElectionState | None:
         """Reads the quorum-state file.
 
-        Returns None if it does not exist, because this node has never been in a quorum.
+        Returns None if the file does not exist, which means that this node has never been in a quorum.
         """
         if not self._files.exists(self._path):
             return None

@@ -6,8 +6,9 @@
     SNAPSHOT_HEADER  opens a snapshot: the timestamp of the last record that it contains (KIP-630)
     SNAPSHOT_FOOTER  closes a snapshot, which is incomplete without it
 
-A control batch carries nothing else. Offsets and leader epoch are in place already; nothing is compressed, as in Kafka.
-Counterparts in Kafka: ControlRecord, BatchAccumulator, BatchBuilder, RecordsIterator, VoterSet.toVotersRecord.
+A control batch carries nothing else. Offsets and leader epoch are filled in when a batch is built; nothing is
+compressed, as in Kafka. Counterparts in Kafka: ControlRecord, BatchAccumulator, BatchBuilder, RecordsIterator,
+VoterSet.toVotersRecord.
 """
 
 from __future__ import annotations
@@ -50,7 +51,7 @@ _CLASSES: dict[ControlRecordType, type[Message]] = {
 
 
 class ControlRecord(msgspec.Struct, frozen=True):
-    """One record of a control batch. `message` is None for a type that this version does not know."""
+    """One record of a control batch. `message` is None for a type that this release does not know."""
 
     type: ControlRecordType
     message: Message | None
@@ -70,8 +71,8 @@ class ControlRecord(msgspec.Struct, frozen=True):
 def leader_change_records(leader: Leader, membership: Membership) -> list[ControlRecord]:
     """Returns the control records with which a new leader begins its epoch.
 
-    The first is always LeaderChange. Under kraft.version 1, the version and the voter set follow in two cases: if the
-    voter set is not in the log yet, or if the leader's own entry in it is out of date.
+    The first record is always LeaderChange. Under kraft.version 1, a KRaftVersionRecord and a VotersRecord follow in
+    two cases: if the log has no voter set yet, or if the leader's own entry in the voter set is out of date.
     """
     records = [
         ControlRecord(
@@ -146,7 +147,7 @@ class BatchTooLargeError(Exception):
 class DataBatch:
     """Builds one batch of metadata records, which is written atomically.
 
-    The base offset is needed only by `build`, so records can be added before it is known.
+    The base offset is needed only by `build`, so records can be added before that offset is known.
     """
 
     __slots__ = ("_builder", "_max_size_bytes", "records")
@@ -222,9 +223,9 @@ def data_records(batch: RecordBatch) -> Iterator[tuple[Message, int]]:
 def valid_prefix(records: Any, next_offset: int, epoch: int, last_epoch: int) -> list[RecordBatch]:
     """Returns the fetched batches that can be appended to this node's log, up to the first invalid batch.
 
-    A valid batch is complete, has a correct CRC, and continues the offsets from `next_offset`. Its epoch must lie
-    between `last_epoch`, which is the local log's last, and `epoch`, which is the leader's. The remaining batches are
-    fetched again later.
+    A valid batch is complete, has a correct CRC, and continues the offsets from `next_offset`. Its epoch must be at
+    least `last_epoch`, the last epoch in the local log, and at most `epoch`, the leader's epoch. The remaining batches
+    are fetched again later.
     """
     batches: list[RecordBatch] = []
     try:

@@ -151,9 +151,10 @@ def _on_progress(quorum: Quorum, request: FetchRequest, partition: FetchRequest.
 
 
 def _try_complete_fetch(quorum: Quorum, event: RequestArrived, request: FetchRequest, is_final: bool) -> bool:
-    """Responds to a pending fetch if there is anything new for the replica. With `is_final`, it responds in any case.
+    """Responds to a pending fetch if there is anything new for the replica. With `is_final`, the response is sent even
+    if there is nothing new.
 
-    Returns whether it responded.
+    Returns whether the response was sent.
     """
     partition = request.topics[0].partitions[0]
     leader = quorum.state
@@ -192,7 +193,7 @@ def _try_complete_fetch(quorum: Quorum, event: RequestArrived, request: FetchReq
 def complete_pending_fetches(quorum: Quorum, high_watermark_rose: bool = False) -> None:
     """Responds to the pending fetches for which there is something new.
 
-    If the high watermark rose, responds to all of them.
+    If the high watermark rose, responds to all pending fetches.
     """
     for request_id, pending in list(quorum.pending_fetches.items()):
         if _try_complete_fetch(quorum, pending.event, pending.request, is_final=high_watermark_rose):
@@ -230,7 +231,8 @@ def poll_follower(quorum: Quorum, follower: Follower) -> float:
 def _fetch(quorum: Quorum, follower: Follower) -> float:
     """Fetches from the leader, and returns when to poll again.
 
-    While the leader fails or does not respond, it fetches from a bootstrap server instead, to discover a new leader.
+    While requests to the leader fail or time out, this node fetches from a bootstrap server instead, to discover a new
+    leader.
     """
     address = follower.leader_endpoints.address(quorum.config.listener_name)
     if address is None:
@@ -319,13 +321,14 @@ def on_fetch_response(quorum: Quorum, event: ResponseArrived, response: FetchRes
 
 
 def _on_duplicate_id(quorum: Quorum, node: Node, epoch: int, error: ErrorCode) -> bool:
-    """Handles a fetch response that says that the leader has this node's id, although this node is not the leader.
+    """Handles a fetch response that names this node's id as the leader, although this node is not the leader.
 
     There are two possible causes. Another process may be running with the same node id. Or this node was the leader
     before it lost its disk, and no new leader has been elected yet. Kafka exits in both cases.
 
-    This node raises DuplicateNodeIdError only if that leader itself has sent the response, which proves that there are
-    two processes. Otherwise it fetches with the reported epoch from now on, so that such a leader would respond.
+    If the named leader has sent the response itself, that proves that there are two processes, and DuplicateNodeIdError
+    is raised. Otherwise this node uses the reported epoch in its next fetches, so that the named leader will respond if
+    it exists.
     """
     config = quorum.config
     if error in (ErrorCode.NONE, ErrorCode.UNKNOWN_SERVER_ERROR):
@@ -563,9 +566,9 @@ def _abandon(quorum: Quorum, follower: Follower) -> None:
 
 
 def _install(quorum: Quorum, follower: Follower, snapshot_id: OffsetAndEpoch) -> None:
-    """Replaces the log with the snapshot, once that is fully fetched.
+    """Replaces the log with the snapshot, once the snapshot has been fetched completely.
 
-    From the next effect on, the log is empty and starts at the snapshot's end. The voters are unknown until the
+    For all later effects, the log is empty and starts at the snapshot's end. The voters are unknown until the
     snapshot's control records have been read. Until then, this node neither fetches nor starts an election.
     """
     follower.fetching_snapshot = None

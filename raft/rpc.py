@@ -1,7 +1,7 @@
-"""Builds and validates KRaft messages. Each names exactly one partition, `__cluster_metadata`-0.
+"""Builds and validates KRaft messages. Each message names exactly one partition, `__cluster_metadata`-0.
 
 Requests are built at their newest version; the transport drops the fields that an older version lacks. Responses carry
-the leader's endpoint (KIP-853) only if the request's version has it. Counterpart in Kafka: RaftUtil.
+the leader's endpoint (KIP-853) only if the version has a field for the endpoint. Counterpart in Kafka: RaftUtil.
 """
 
 from __future__ import annotations
@@ -32,7 +32,9 @@ E = TypeVar("E")
 
 
 class Leadership(NamedTuple):
-    """The leader as a response reports it: its id or -1, the epoch, and its address on the request's listener."""
+    """The leader as a Raft response reports it: the leader's id (-1 if unknown), the epoch, and the leader's address on
+    the listener that received the request.
+    """
 
     leader_id: int
     epoch: int
@@ -54,7 +56,9 @@ def listeners_of(make: Callable[..., E], endpoints: Endpoints) -> list[E]:
 
 
 def endpoints_of_leader(listener: str, leader_id: int, node_endpoints: Iterable[object]) -> Endpoints:
-    """Returns the leader's endpoints, from the node endpoints of a response that came over `listener`."""
+    """Finds the leader's address among the `node_endpoints` of a response that arrived over `listener`. The result is
+    empty if the leader is not listed.
+    """
     for node in node_endpoints:
         if node.node_id == leader_id:  # type: ignore[attr-defined]
             return Endpoints({listener: Address(node.host, node.port)})  # type: ignore[attr-defined]
@@ -336,8 +340,8 @@ def _message(error: ErrorCode, message: str | None) -> str | None:
 
 
 def describe_quorum_error(error: ErrorCode, request: DescribeQuorumRequest | None = None) -> DescribeQuorumResponse:
-    """Builds a DescribeQuorum response with `error` for each requested partition, or for the metadata partition if
-    there is no request.
+    """Builds a DescribeQuorum response that has `error` for each requested partition. Without `request`, the response
+    has the error for the metadata partition.
     """
     requested = [(TOPIC, [PARTITION])]
     if request is not None:

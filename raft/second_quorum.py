@@ -1,10 +1,11 @@
 """Keeps a newly formatted standalone controller from taking over an existing quorum with the same cluster id.
 
 Suppose that a voter loses its disk, and is formatted with `--standalone` again. It elects itself, with an empty log.
-The other voters still have its address, and if they took it for their leader, they would truncate all metadata.
+The other voters still have its address, and if they accepted it as their leader, they would truncate all metadata.
 
-So the standalone controller rejects the requests of any node that knows its node id with a different directory id. It
-neither adopts that node's epoch nor reveals its own. This needs no stored state, and so works across restarts.
+So the standalone controller rejects a request if the sender knows the controller's node id with a different directory
+id. The controller neither adopts the sender's epoch nor reveals its own epoch. This needs no stored state, and so works
+across restarts.
 """
 
 from __future__ import annotations
@@ -53,11 +54,12 @@ def add_known_voters(quorum: Quorum, request: Message) -> Message:
 
 
 def check_request(quorum: Quorum, request: Message) -> Message | None:
-    """Checks whether a request to this sole voter comes from another quorum with the same cluster id.
+    """On a node that is its quorum's only voter, checks whether a request comes from another quorum with the same
+    cluster id.
 
     That is the case if the sender knows this node's id with a different directory id. If the other quorum has a leader,
-    this raises OutdatedVoterError, which stops this node. If it has none, this returns an error response for the
-    sender. For all other requests, the result is None.
+    OutdatedVoterError is raised, which stops this node. If the other quorum has no leader, the result is an error
+    response for the sender. For all other requests, the result is None.
     """
     if not quorum.is_only_voter or not isinstance(request, _Request):
         return None

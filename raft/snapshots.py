@@ -4,11 +4,12 @@
     OFFSET-EPOCH.checkpoint.part   being written (Kafka puts a random infix before the suffix); discarded after a crash
     OFFSET-EPOCH.checkpoint.deleted
 
-A snapshot is a log of its own, with offsets from 0 and the epoch of its name: a control batch with SNAPSHOT_HEADER and,
-from kraft.version 1 on, KRAFT_VERSION and KRAFT_VOTERS; batches of metadata records; a control batch with
-SNAPSHOT_FOOTER. It covers only records below the high watermark, so all of it is committed. The one exception is 0-0,
-the bootstrap snapshot, which formatting writes. Its records count only once a controller has appended them to the log.
-Counterparts in Kafka: Snapshots, RecordsSnapshotWriter, RecordsSnapshotReader (KIP-630, KIP-853).
+A snapshot is a log of its own, with offsets from 0 and the epoch that is in its file name. It consists of a control
+batch with SNAPSHOT_HEADER and, from kraft.version 1 on, KRAFT_VERSION and KRAFT_VOTERS; batches of metadata records; a
+control batch with SNAPSHOT_FOOTER. It covers only records below the high watermark, so all of it is committed. The one
+exception is 0-0, the bootstrap snapshot, which formatting writes. That snapshot's records take effect only once a
+controller has appended them to the log. Counterparts in Kafka: Snapshots, RecordsSnapshotWriter, RecordsSnapshotReader
+(KIP-630, KIP-853).
 """
 
 from __future__ import annotations
@@ -155,7 +156,9 @@ class MetadataSnapshotWriter:
         self._writer.append(records)
 
     async def freeze(self) -> None:
-        """Makes the snapshot durable and visible. From then on, restarts and new members load it."""
+        """Makes the snapshot durable and visible. From then on, this node loads the snapshot at a restart, and new
+        quorum members can fetch it.
+        """
         self._writer.finish()
         await self._freeze(self._raw)
         self._is_frozen = True
@@ -169,7 +172,9 @@ class MetadataSnapshotWriter:
 
 
 class SnapshotError(Exception):
-    """A snapshot is incomplete or corrupt. It holds committed records, so this node cannot continue without it."""
+    """Raised for a snapshot that is incomplete or corrupt. A snapshot holds committed records, so this node cannot
+    continue without it.
+    """
 
 
 def read_all(raw: RawSnapshotReader) -> bytes:
@@ -208,7 +213,8 @@ def read_control_records(snapshot_id: OffsetAndEpoch, content: Buffer) -> list[C
 
 
 def read_last_contained_timestamp(raw: RawSnapshotReader) -> int:
-    """Reads from a snapshot's header the timestamp of the last record that the snapshot covers.
+    """Returns the timestamp of the last record that a snapshot covers. The timestamp is read from the snapshot's
+    header.
 
     This waits for the disk.
     """

@@ -1,10 +1,10 @@
 """Group commit for the metadata log: one fsync runs at a time, and covers everything appended before it began.
 
 A sync starts immediately if none is running, and otherwise when the running one ends. Appends that arrive meanwhile
-share the next sync, so a busy leader batches them naturally, and an idle one responds after a single sync. Kafka
-instead waits `append.linger.ms` (25) for more appends; here that happens only if the key is set above 0. Records that
-no request waits for do not trigger a sync: they share the next one, or get one after a few seconds. Counterpart in
-Kafka: BatchAccumulator.
+share the next sync, so a busy leader batches them naturally, and an idle leader responds after a single sync. Kafka
+instead waits `append.linger.ms` (25) for more appends; Barnabas waits only if that setting is explicitly set above 0.
+Records that no request waits for do not trigger a sync: they are covered by the next sync, which starts after a few
+seconds at the latest. Counterpart in Kafka: BatchAccumulator.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from raft.log import ReplicatedLog
 T = TypeVar("T")
 
 IDLE_SYNC_S = 5.0
-"""How long records that no request waits for may stay unsynced."""
+"""How long metadata records may stay unsynced if no request is waiting for them."""
 
 
 class Executor(Protocol):
@@ -45,11 +45,11 @@ class LogSyncer:
         self.truncations = 0
         """The number of times that the log has been truncated.
 
-        It shows whether a truncation happened during a sync. Records that were appended after that truncation are not
-        synced, even if their offsets are below the sync's end offset.
+        A change in this count shows that a truncation happened during a sync. Records that were appended after that
+        truncation are not synced, even if their offsets are below the sync's end offset.
         """
         self.awaited_offset = 0
-        """The end offset of the last batch that a request waits for."""
+        """The end offset of the last batch whose sync a request is waiting for."""
         self._log = replicated_log
         self._disk = disk
         self._linger_ms = linger_ms
@@ -63,7 +63,7 @@ class LogSyncer:
         self._waiters: list[tuple[int, asyncio.Future[None]]] = []
 
     def stop(self) -> None:
-        """Starts no further syncs. A running sync finishes, but is not reported."""
+        """Stops starting new syncs. A sync that is already running finishes, but `on_synced` is not called for it."""
         self._is_stopped = True
         for handle in (self._linger, self._idle_sync):
             if handle is not None:
@@ -72,7 +72,7 @@ class LogSyncer:
     def request(self, synced_offset: int) -> None:
         """Schedules a sync of the metadata log.
 
-        It starts immediately if a request is waiting for unsynced records, and otherwise within a few seconds.
+        The sync starts immediately if a request is waiting for unsynced records, and otherwise within a few seconds.
         """
         if self.awaited_offset > synced_offset:
             self._request_now()

@@ -1,9 +1,9 @@
 """Finds voters whose addresses have changed, through `controller.quorum.bootstrap.servers`.
 
 Voters call each other at the addresses in the log, and only a leader can update those. So a quorum whose majority has
-moved would never elect one. A voter that cannot deliver a Vote therefore sends a probe to each bootstrap server: a Vote
-without partitions, with its own key and address in a tagged field. The response carries the receiver's key and address.
-Both sides learn an address, so it is enough if one of two voters lists the other.
+moved would never elect a leader. A voter that cannot deliver a Vote therefore sends a probe to each bootstrap server: a
+Vote without partitions, with its own key and address in a tagged field. The response carries the receiver's key and
+address. Both sides learn an address, so it is enough if one of two voters has the other among its bootstrap servers.
 
 This changes only where requests go. A Vote still names the cluster, node and directory that it is meant for, and every
 other receiver refuses it, so a wrong address cannot yield a second vote. Apache Kafka has no counterpart, and responds
@@ -51,13 +51,15 @@ class VoterDiscovery:
         self._moves: dict[ReplicaKey, tuple[Node, Node]] = {}
         """For each voter that has moved: (its address in the log, its new address).
 
-        An entry is ignored once the log has a different address for the voter.
+        An entry is ignored once the voter's address in the log has changed.
         """
         self._in_flight: set[Address] = set()
         self._next_probe_s = float("-inf")
 
     def resolve(self, node: Node) -> Node:
-        """Returns the node at its new address, if it has one."""
+        """Returns `node` with the new address that a probe has found for it, or unchanged if no new address is
+        known.
+        """
         voter = self._membership().voters.get(node.id)
         if voter is None or voter.key not in self._moves:
             return node
@@ -65,11 +67,14 @@ class VoterDiscovery:
         return moved if node == stored else node
 
     def on_failure(self, tried: Node) -> None:
-        """Forgets a learned address that has failed, because the voter may have moved back."""
+        """Forgets a voter's newly discovered address after a request to that address has failed. The voter may have
+        moved back to its old address.
+        """
         self._moves = {key: (stored, moved) for key, (stored, moved) in self._moves.items() if moved != tried}
 
     def start_probes(self, now_s: float) -> list[Address]:
-        """Returns the bootstrap servers to which an address probe should be sent now.
+        """Returns the bootstrap servers that should now be sent a probe, which is a request that asks for the
+        receiver's current address.
 
         The result is empty in a quorum with static voters, whose addresses are in the configuration.
         """
@@ -89,8 +94,8 @@ class VoterDiscovery:
             self._learn_address(response)
 
     def respond_to_probe(self, request: Message) -> Message | None:
-        """Returns a response with this node's address if `request` is an address probe from this cluster, and otherwise
-        None.
+        """Responds to a probe, in which another voter of this cluster asks for this node's address. Returns None if
+        `request` is not such a probe.
         """
         if not isinstance(request, VoteRequest) or request.topics or request.cluster_id != self._config.cluster_id:
             return None
@@ -103,7 +108,8 @@ class VoterDiscovery:
         return message
 
     def _learn_address(self, message: Message) -> bool:
-        """Remembers the voter address in a probe or in its response.
+        """Remembers the sender's address from a probe (a request for a voter's address), or from the response to a
+        probe.
 
         Returns whether the message contained its sender's address.
         """

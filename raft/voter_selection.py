@@ -1,8 +1,8 @@
 """Chooses the next voter to add or remove, in a quorum that manages its own voters.
 
-The goal is one voter in a cluster of one or two nodes, and three voters in a larger one. Only the leader decides, one
-change at a time, so two nodes never fill the same vacancy. This module does no I/O. Apache Kafka has no counterpart:
-its `controller.quorum.auto.join.enable` makes every controller a voter.
+The goal is one voter in a cluster of one or two nodes, and three voters in a larger cluster. Only the leader decides,
+one change at a time, so two nodes never fill the same vacancy. This module does no I/O. Apache Kafka has no
+counterpart: its `controller.quorum.auto.join.enable` makes every controller a voter.
 """
 
 from __future__ import annotations
@@ -26,8 +26,8 @@ class VoterChange(NamedTuple):
 def next_change(voters: Mapping[ReplicaKey, float], ready: Collection[ReplicaKey]) -> VoterChange | None:
     """Returns the voter to add or remove next, or None if the voter set should stay as it is.
 
-    `voters` maps each voter to the milliseconds since it was last heard from. `ready` has the observers that could
-    become voters.
+    `voters` maps each voter to the milliseconds since that voter last contacted the leader. `ready` has the observers
+    that could become voters.
     """
     ids = {key.id for key in voters}
     silent = sorted(key for key, silence_ms in voters.items() if silence_ms > SILENT_AFTER_MS)

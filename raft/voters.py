@@ -1,6 +1,6 @@
 """Replica keys, endpoints, voter sets, and the history of the voter set along the log.
 
-This module has only the values; `membership.py` decides about changes. A voter set takes effect when its record is
+This module has only the data types; `membership.py` decides about changes. A voter set takes effect when its record is
 appended, committed or not (Raft's single-server change), so the history extends to the log end and is truncated with
 the log. Counterparts in Kafka: ReplicaKey, Endpoints, VoterSet, VoterSetHistory, KRaftControlRecordStateMachine
 (KIP-595, KIP-853).
@@ -40,7 +40,9 @@ class ReplicaKey(NamedTuple):
         return f"node {self.id}" + (f" ({uuid_to_string(self.directory_id)})" if self.directory_id else "")
 
     def matches(self, other: ReplicaKey) -> bool:
-        """Whether `other` is this replica; a key without a directory matches any directory of its id."""
+        """Whether `other` identifies the same replica as this key. If this key has no directory id, only the node ids
+        are compared.
+        """
         return self.id == other.id and self.directory_id in (None, other.directory_id)
 
 
@@ -108,7 +110,7 @@ class VoterNode(NamedTuple):
 class VoterSet:
     """An immutable set of voters, ordered by id.
 
-    `removed` has the keys of former voters, and is ignored when sets are compared.
+    `removed` has the keys of former voters, and is ignored when two voter sets are compared.
     """
 
     __slots__ = ("_nodes", "removed")
@@ -156,7 +158,8 @@ class VoterSet:
     def needs_update(self, node: VoterNode) -> bool:
         """Whether `node` is a voter whose entry in this set is outdated.
 
-        The entry may have other endpoints or versions, or lack the directory id.
+        An entry is outdated if its endpoints or supported versions differ from those of `node`, or if it lacks the
+        directory id.
         """
         return self.is_voter(node.key) and self._nodes[node.key.id] != node
 
@@ -168,7 +171,7 @@ class VoterSet:
     def remove(self, key: ReplicaKey) -> VoterSet | None:
         """Returns a copy of the set without the voter that has exactly this key.
 
-        Returns None if there is no such voter, or if it is the only one.
+        Returns None if there is no such voter, or if that voter is the only one in the set.
         """
         node = self._nodes.get(key.id)
         if node is None or node.key != key or len(self._nodes) == 1:
@@ -199,7 +202,7 @@ NO_VOTERS = VoterSet()
 class LogHistory(Generic[T]):
     """The successive values of a setting, each with the log offset at which it was set.
 
-    The history is truncated at either end together with the log.
+    When the log is truncated at its start or its end, this history is truncated in the same way.
     """
 
     __slots__ = ("_offsets", "_values")
@@ -235,7 +238,7 @@ class LogHistory(Generic[T]):
         del self._offsets[index:], self._values[index:]
 
     def truncate_old(self, start_offset: int) -> None:
-        """Drops the values that were set before `start_offset`, except the latest one.
+        """Drops the values that were set before `start_offset`, but keeps the latest of those values.
 
         That value still applies at `start_offset`, and becomes the current value again if the log is truncated that
         far.
@@ -268,8 +271,10 @@ class Membership:
 
     @property
     def voters_offset(self) -> int | None:
-        """The offset of the current voter set's record: -1 if the set is from the bootstrap snapshot, None if it is the
-        static set.
+        """The log offset of the record that holds the current voter set.
+
+        The value is -1 if the set comes from the bootstrap snapshot, and None if it comes from the static
+        configuration.
         """
         return self._voters.last_offset
 
@@ -291,7 +296,7 @@ class Membership:
         return self._voters.at_or_before(offset)
 
     def was_voter_since(self, committed_offset: int, key: ReplicaKey) -> bool:
-        """Whether `key` is in the last committed voter set, or in any uncommitted one after it.
+        """Whether `key` is in the last committed voter set, or in any later voter set that is not committed yet.
 
         Records below `committed_offset` count as committed.
         """
