@@ -39,7 +39,7 @@ FROM_OTHERS: Final = (
 
 
 def check_metadata_log(files: ReadableFiles, directory: str, findings: Findings) -> MetadataReport:
-    """Checks the folder of a metadata log, and bootstrap.checkpoint beside it."""
+    """Checks the folder of a metadata log, and the file bootstrap.checkpoint next to that folder."""
     return _MetadataCheck(files, directory, findings).run()
 
 
@@ -51,7 +51,9 @@ class _MetadataCheck:
         self._topics: dict[str, Uuid] = {}
         self._names: dict[Uuid, str] = {}
         self._replicas: dict[tuple[Uuid, int], tuple[list[int], list[Uuid]]] = {}
-        """The brokers and directories of each partition, possibly including deleted topics."""
+        """Maps (topic id, partition number) to the partition's (broker ids, directory ids). It may include deleted
+        topics.
+        """
         self._voters: dict[int, Uuid] = {}
         self._broker_epochs: dict[int, int] = {}
         self._known_up_to = 0
@@ -104,7 +106,7 @@ class _MetadataCheck:
             )
 
     def _replay(self, records: Iterable[Message]) -> None:
-        """Tracks the topics, their replicas, and the brokers."""
+        """Updates the check's view of the topics, their replicas and the brokers from these metadata records."""
         for record in records:
             if isinstance(record, TopicRecord):
                 self._topics[record.name] = record.topic_id

@@ -7,7 +7,7 @@
 
 A new snapshot also includes topics that are known only from their folders. Their settings are lost, so they retain all
 records until reconfigured. Other topics may have lost settings too, so the snapshot pauses retention for the whole
-cluster. The files are those of broker/metadata/raft_log.py.
+cluster. broker/metadata/raft_log.py describes the metadata log's files.
 """
 
 from __future__ import annotations
@@ -77,7 +77,9 @@ _REPLACE: Final = (
 
 
 def known_cluster(metadata: SalvagedMetadata, node_id: int | None) -> ClusterInfo:
-    """Returns the metadata that the repair of the other logs needs."""
+    """Extracts from a salvaged metadata log what the repair of the partitions' logs needs, such as topic ids and
+    replica locations.
+    """
     image = metadata.image
     others, places = {}, {}
     for topic, number, partition in image.topics.partitions():
@@ -109,8 +111,8 @@ def _is_only_voter(metadata: SalvagedMetadata, node_id: int) -> bool:
 class MetadataStep:
     """A repair step that changes the files of the metadata log.
 
-    The step backs up the files, and then calls the function `repair`. Finally it opens and closes the log, as a start
-    and a clean shutdown would.
+    The step backs up the files, and then calls the function `repair`. Finally it opens and closes the log, as a node's
+    start and clean shutdown would.
     """
 
     def __init__(
@@ -169,7 +171,7 @@ def plan_metadata(
     now_ms: int,
     is_only_replica: bool = False,
 ) -> tuple[list[Step], list[UnrepairedDamage]]:
-    """Plans the repair of a directory's metadata log from the check's findings.
+    """Plans the repair of a directory's metadata log from the findings of `barnabas fsck`.
 
     Returns the steps, and the damage that cannot be repaired.
     """
@@ -192,8 +194,7 @@ class _Planner:
     ) -> None:
         """Creates the planner.
 
-        `is_alone` applies only if the quorum's voters cannot be read. True then means that this node is the only
-        controller.
+        `is_alone` says whether this node is the only controller. It is used only if the quorum's voters cannot be read.
         """
         self._files = files
         self._directory = directory
@@ -239,7 +240,8 @@ class _Planner:
         return [*steps, MetadataStep(self._files, self._directory, names, text, now_ms=self._now_ms)], []
 
     def _needless(self) -> list[str] | None:
-        """Returns the files to delete if that alone repairs the metadata log. Returns None if it would lose metadata.
+        """Returns the files to delete, if deleting them is enough to repair the metadata log. Returns None if deleting
+        files would lose metadata.
 
         Deleting is enough if a valid snapshot covers all the damage. The result then has the damaged snapshots, and
         every segment and snapshot up to the last damaged segment.
@@ -260,7 +262,9 @@ class _Planner:
         return names + [file_name(each) for each in metadata.whole_snapshots if each.offset < following[0]]
 
     def _is_torn_end(self) -> bool:
-        """Whether the only damage is a torn, unsynced tail, which the next start would truncate."""
+        """Whether the only damage is a partly written, unsynced end of the metadata log, which the node's next start
+        would truncate.
+        """
         metadata = self._metadata
         is_last = metadata.damaged_segments == metadata.segments[-1:]
         return is_last and len(metadata.lost) == 1 and metadata.lost[0][1] + 1 == metadata.end_offset
@@ -374,7 +378,8 @@ class _Planner:
     def _may_have_lost_settings(self) -> bool:
         """Whether the lost metadata may have included settings that keep records from being deleted.
 
-        An existing topic may have lost its retention settings, and a tiered topic may have lost all its metadata.
+        For example, an existing topic may have lost its retention settings, and a tiered topic may have lost all its
+        metadata.
         """
         return bool(self._metadata.image.topics.by_id) or self._has_tiering()
 
@@ -382,7 +387,8 @@ class _Planner:
         return any(name.topic == REMOTE_LOG_METADATA_TOPIC for each in self._reports.values() for name in each.logs)
 
     def _tiered_topics(self) -> set[str]:
-        """Returns the topics whose logs show that they use tiered storage. This is needed if their settings are lost.
+        """Returns the topics whose logs show that they use tiered storage. This is needed if the topics' settings are
+        lost.
 
         The sign is that both the log start offset and the leader epoch checkpoint begin before the first local segment.
         """
@@ -444,7 +450,7 @@ class _Removal:
 
 
 def _voters_in(files: ReadableFiles, path: str) -> frozenset[int]:
-    """Returns the voters in the quorum-state file, which lists them before kraft.version 1."""
+    """Returns the voter ids in the quorum-state file. The file lists them only under kraft.version 0."""
     try:
         state, _ = decode_quorum_state(read_whole_file(files, path))
     except (DecodeError, OSError):

@@ -1,7 +1,8 @@
 """Reads the intact parts of a damaged metadata log: the image, the voters and the lost offsets. Read-only.
 
-It starts from the newest valid snapshot or the start of the log, and applies every valid batch. Records that refer to
-something lost are skipped. If no snapshot is entirely valid, the valid parts of the newest are used.
+This module starts from the newest valid snapshot or the start of the log, and applies every valid batch. A record is
+skipped if it refers to something whose own record is lost, such as a topic. If no snapshot is entirely valid, the valid
+parts of the newest snapshot are used.
 """
 
 from __future__ import annotations
@@ -42,20 +43,24 @@ class SalvagedMetadata:
         self.end_offset = 0
         self.epoch = 0
         self.timestamp = 0
-        """The timestamp of the last batch."""
+        """The timestamp of the last readable batch in the metadata log."""
         self.kraft_version = 0
         self.voters: VoterSet | None = None
         """The voter set from the log's voters records, which exist since kraft.version 1."""
         self.voter_ids: frozenset[int] = frozenset()
         """The node ids of the voters, from the latest voters record or leader change record.
 
-        If the log has neither, all registered controllers count as voters. The set is empty if their registrations are
-        lost too.
+        If the log has neither, all registered controllers count as voters. The set is empty if the controllers'
+        registrations are lost too.
         """
         self.lost: list[tuple[int, int]] = []
-        """The first and last offset of each unreadable range that the loaded snapshot does not cover."""
+        """The first and last offset of each unreadable range of the metadata log. Ranges that the loaded snapshot
+        covers are left out.
+        """
         self.left_out = 0
-        """The number of records skipped because they refer to something lost."""
+        """The number of metadata records that were skipped because they refer to something whose own record is lost,
+        such as a topic.
+        """
         self.is_beginning_lost = False
         """Whether the start of the log is missing and no snapshot covers it."""
         names = files.list_dir(directory) if files.is_dir(directory) else []
@@ -65,13 +70,15 @@ class SalvagedMetadata:
         self.damaged_snapshots: list[OffsetAndEpoch] = []
         self.whole_snapshots = [each for each in self.snapshots if self._is_whole(each)]
         self.damaged_segments: list[int] = []
-        """The segments with an unreadable range."""
+        """The base offsets of the metadata log's segments that have an unreadable range."""
         self.lacks_committed_end = False
         """Whether the readable batches end before an offset that is known to have been committed."""
         self._delta = MetadataDelta(EMPTY_IMAGE)
         self._count = 0
         self._transaction: list[Message] | None = None
-        """The buffered records of a metadata transaction that spans several batches, until it ends."""
+        """The records read so far of a metadata transaction that spans several batches. They are buffered until the
+        transaction ends.
+        """
         self._load()
 
     def _is_whole(self, snapshot_id: OffsetAndEpoch) -> bool:

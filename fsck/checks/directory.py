@@ -52,7 +52,7 @@ class MetadataReport(NamedTuple):
     voters: Mapping[int, Uuid]
     """The directory id of each voter, by node id.
 
-    Voters whose directory id the metadata log does not record are absent.
+    A voter is left out if the metadata log does not record its directory id.
     """
     sole_replicas: Mapping[TopicPartition, tuple[int, Uuid | None]] = {}
     """The location of each partition that has only one replica, as (broker id, directory id or None if unknown)."""
@@ -62,17 +62,18 @@ class MetadataReport(NamedTuple):
 CheckMetadataLog = Callable[[ReadableFiles, str, Findings], MetadataReport]
 """A function that checks the metadata log in a folder.
 
-It is passed in, because this package cannot decode metadata records.
+The function is passed in, because this package cannot decode metadata records.
 """
 
 
 class DirectoryReport(NamedTuple):
     is_clean: bool
     logs: dict[TopicPartition, LogReport]
-    """The report of each log, except for the metadata log and future replicas."""
+    """The check's report for each partition's log. The metadata log and future replicas are left out."""
     size: int
     missing: Mapping[TopicPartition, int]
-    """The partitions that the checkpoint file lists but whose folder is missing, each with its recovery point.
+    """The partitions that are listed in the recovery point checkpoint, but have no folder. The values are their
+    recovery points.
 
     This is not always a loss. After an unclean shutdown, the checkpoint may still list a log that was deleted or moved
     on purpose. `check_directories` decides which case applies.
@@ -99,17 +100,22 @@ class DirectoryCheck:
         self._size = 0
         self._folders: dict[TopicPartition, str] = {}
         self._deleted: set[TopicPartition] = set()
-        """Logs whose folder was renamed as deleted or stray. After an unclean shutdown, checkpoints may still list
-        them."""
+        """The partitions whose log folder was renamed to mark it as deleted or stray. After an unclean shutdown,
+        checkpoints may still list these partitions.
+        """
         self._copies: set[TopicPartition] = set()
-        """Future replicas, which are being copied from another directory that still has the log."""
+        """The partitions that have a future replica in this directory. Such a log is being copied from another log
+        directory, which still has the original.
+        """
         self._ends_reported: set[TopicPartition] = set()
         """The partitions for which a finding has already reported that the end of the log is missing."""
         self.broker_epochs: Collection[int] = ()
         self.topics: Mapping[str, Uuid] | None = None
         self.voters: Mapping[int, Uuid] = {}
         self.sole_replicas: Mapping[TopicPartition, tuple[int, Uuid | None]] = {}
-        """The partitions with a single replica, from the metadata log if that is in this directory."""
+        """The location of each partition that has only one replica. It comes from the metadata log, so it is empty
+        unless this directory holds that log.
+        """
 
     def run(self) -> DirectoryReport:
         recovery_points = self._read_offsets(RECOVERY_POINT_CHECKPOINT, "the next start reads all logs whole")
@@ -194,8 +200,8 @@ class DirectoryCheck:
         return not has_log_files(names) and (bool(foreign_names(names)) or not is_ours_if_empty)
 
     def _report_nameless(self, folder: str) -> bool:
-        """Checks a folder that is not named like a partition. If it has segment files, reports a note and returns
-        True.
+        """Checks a folder that is not named like a partition. If the folder has segment files, this reports a finding
+        of the kind NOTE, and returns True.
         """
         try:
             has_segments = bool(base_offsets_of(self._files.list_dir(folder)))
@@ -222,7 +228,8 @@ class DirectoryCheck:
             return {}
 
     def _report_short(self, kind: FindingKind, name: TopicPartition, offset: int, told: str, remedy: str = "") -> None:
-        """Reports the log of partition `name` if it ends before `offset`, which comes from a checkpoint file.
+        """Reports the log of partition `name` if the log ends before `offset`. That offset comes from a checkpoint
+        file.
 
         `told` is the part of the message that says where the offset comes from. Each log is reported at most once.
         """
@@ -315,10 +322,10 @@ def check_directories(
 
 
 def _compare_topics(topics: Mapping[str, Uuid], reports: Mapping[str, DirectoryReport], findings: Findings) -> None:
-    """Reports each log whose topic id does not match the cluster's metadata, perhaps because it was copied from another
-    cluster.
+    """Reports each log whose topic id does not match the cluster's metadata, perhaps because the log was copied from
+    another cluster.
 
-    The next start renames such a log to end in `-stray`.
+    The node's next start renames the folder of such a log to end in `-stray`.
     """
     for path, report in reports.items():
         for name, log in report.logs.items():
@@ -331,7 +338,7 @@ def _compare_topics(topics: Mapping[str, Uuid], reports: Mapping[str, DirectoryR
 def _check_identities(
     files: ReadableFiles, voters: Mapping[str, Mapping[int, Uuid]], findings: Findings
 ) -> dict[str, MetaProperties]:
-    """Checks the meta.properties of each log directory, and returns the valid ones by directory path.
+    """Checks the meta.properties of each log directory, and returns the valid files' contents by directory path.
 
     `voters` has an entry for each directory to check. The entry maps node ids to directory ids, as recorded in that
     directory's metadata log.

@@ -1,4 +1,4 @@
-"""Read-only file access for checks, which is safe against huge files and special files.
+"""Read-only file access for the checks of `barnabas fsck`. Huge files and special files cannot harm it.
 
 A check works on any `ReadableFiles`, including an in-memory disk. `DiskReader` opens the host's files read-only, so
 other users' directories and read-only mounts can be checked.
@@ -14,7 +14,9 @@ from typing import Final
 from storage.files import DiskFile, File
 
 SMALL_FILE_BYTES_MAX: Final = 256 << 20
-"""The size limit for files that are read whole: indexes, snapshots and checkpoints. No node writes one this large."""
+"""The size limit for files that are read whole: indexes, snapshots and checkpoints. No node writes such a file of this
+size.
+"""
 
 
 class DiskReader:

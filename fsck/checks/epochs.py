@@ -1,12 +1,12 @@
 """Compares the leader epochs in a log's batches with its leader-epoch-checkpoint.
 
 Followers use that file to decide where to truncate, so a wrong entry can lose records later. An epoch without batches
-is valid: its leader wrote none, or compaction removed them.
+is valid: its leader wrote no batches, or compaction removed them.
 
 The CRC does not cover a batch's epoch, so either the batch or the file may be wrong when they disagree. If only one
-batch contradicts the file, the batch counts as damaged. If two consecutive batches do, the file counts as wrong.
-Batches whose epochs are out of order within their segment never get here, because storage/damage/batch_chain.py has
-already left them out.
+batch contradicts the file, the batch counts as damaged. If two consecutive batches contradict it, the file counts as
+wrong. Batches whose epochs are out of order within their segment never reach this module, because
+storage/damage/batch_chain.py has already filtered them out.
 """
 
 from __future__ import annotations
@@ -39,7 +39,9 @@ class _EpochSample(NamedTuple):
 
 
 class LeaderEpochCheck:
-    """Compares the leader epochs of a log's batches, added in order, with its leader-epoch-checkpoint."""
+    """Compares the leader epochs of a log's batches with the log's leader-epoch-checkpoint. The caller adds the batches
+    in order.
+    """
 
     def __init__(
         self, files: ReadableFiles, directory: str, findings: Findings, first_offset: int, end_offset: int | None
@@ -54,13 +56,13 @@ class LeaderEpochCheck:
         self._first_offset = first_offset
         self._end_offset = _NEVER if end_offset is None else end_offset
         self._epoch = _NO_EPOCH
-        """The epoch of the last batch that was accepted."""
+        """The leader epoch of the last batch whose epoch this check considered correct."""
         self._suspect: _EpochSample | None = None
-        """The previous batch, if its leader epoch was unexpected. The next batch shows whether it or the checkpoint is
-        wrong.
+        """The previous batch, if its leader epoch was unexpected. The next batch shows whether the previous batch or
+        the checkpoint is wrong.
         """
         self._is_wrong = False
-        """Whether the checkpoint has already been reported as wrong. It is reported only once."""
+        """Whether the leader-epoch-checkpoint has already been reported as wrong. It is reported only once."""
         entries = self._read(files)
         self._is_there = entries is not None
         self._epochs = LeaderEpochs(entries if entries and not self._is_wrong else ())
@@ -85,7 +87,10 @@ class LeaderEpochCheck:
         return entries
 
     def epoch_at(self, offset: int) -> int | None:
-        """Returns the checkpoint's leader epoch for an offset, or None if the checkpoint cannot be relied on there."""
+        """Returns the leader epoch of `offset` according to the leader-epoch-checkpoint.
+
+        Returns None if the offset is outside the checked range, or if the file has been found to be wrong.
+        """
         is_covered = self._first_offset <= offset < self._end_offset and not self._is_wrong
         return self._epochs.epoch_for_offset(offset) if is_covered else None
 
@@ -115,10 +120,11 @@ class LeaderEpochCheck:
             self._report_batch(self._suspect)
 
     def _judge(self, suspect: _EpochSample, *, is_alone: bool) -> None:
-        """Reports a batch (`suspect`) whose leader epoch contradicts the checkpoint file, and decides which is wrong.
+        """Reports a batch (`suspect`) whose leader epoch contradicts the checkpoint file, and decides whether the batch
+        or the file is wrong.
 
-        The batch is wrong if its epoch is below the previous batch's, or if the next batch has the expected epoch again
-        (`is_alone`). Otherwise the file is wrong.
+        The batch is wrong if its epoch is lower than the previous batch's epoch, or if the next batch has the expected
+        epoch again (`is_alone`). Otherwise the file is wrong.
         """
         if is_alone or suspect.epoch < self._epoch:
             self._report_batch(suspect)

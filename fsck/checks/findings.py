@@ -18,10 +18,13 @@ class FindingKind(Enum):
     DAMAGE = "damage"
     """Real damage.
 
-    Records or settings are lost, or the next start will lose them, or the node will return wrong data or fail to start.
+    Records or settings are lost, or the node's next start will lose them, or the node will return wrong data or fail to
+    start.
     """
     REPAIR = "repair"
-    """A problem that the next start repairs by itself, without losing more than the crash already did."""
+    """A problem that the node repairs by itself at its next start, without losing more data than the crash already
+    did.
+    """
     NOTE = "note"
     """A valid state that the operator may still want to know about."""
 
@@ -39,7 +42,7 @@ class Finding(NamedTuple):
 
 
 class Findings:
-    """Collects findings, and passes each to `report` immediately."""
+    """Collects the problems that `barnabas fsck` finds, and passes each one to the callback `report` immediately."""
 
     def __init__(self, report: Callable[[Finding], None]) -> None:
         self._report = report
@@ -62,7 +65,9 @@ class Findings:
             self._report(Finding(kind, path, problem, remedy, position, offset))
 
     def end_of(self, path: str) -> None:
-        """Finishes the check of one file, by reporting how many of its findings were suppressed."""
+        """Finishes the check of one file. If the file had too many findings to list, this reports how many were left
+        out.
+        """
         for kind in FindingKind:
             count = self._of_file.pop((kind, path), 0) - FINDINGS_OF_A_FILE_MAX
             if count > 0:

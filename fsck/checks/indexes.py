@@ -1,8 +1,8 @@
 """Verifies the offset index and the time index against the batches.
 
-Both are sparse, so any subset of entries is a valid index. But each entry must be correct, or a lookup that starts
-there skips records. An entry written by Kafka may cover several batches that were appended together: it has the
-position of the first and the offset of the last.
+Both indexes are sparse, so any subset of entries is a valid index. But each entry must be correct, or a lookup that
+starts at the entry skips records. An entry written by Kafka may cover several batches that were appended together: it
+has the position of the first batch and the offset of the last batch.
 """
 
 from __future__ import annotations
@@ -18,7 +18,9 @@ _NEVER: Final = 2**63
 
 
 class WrongEntries:
-    """The incorrect entries of an index. The first is reported, and the others are counted."""
+    """The incorrect entries of one offset index or time index. The first such entry is reported, and the rest are only
+    counted.
+    """
 
     def __init__(self, entry_bytes: int) -> None:
         self.count = 0
@@ -39,12 +41,14 @@ class WrongEntries:
 
 
 class OffsetIndexCheck:
-    """Checks an offset index against its segment's batches, which are added in order."""
+    """Checks an offset index against its segment's batches. The caller adds the batches in order."""
 
     def __init__(self, index: OffsetIndex) -> None:
         self.wrong = WrongEntries(offset_index.ENTRY_BYTES)
         self.due = 0
-        """The segment position that the next index entry points to. Batches before it need not be passed to `add`."""
+        """The position in the segment file that the next index entry points to. Batches before that position need not
+        be passed to `add`.
+        """
         self._index = index
         self._slot = 0
         self._awaited: int | None = None
@@ -73,7 +77,7 @@ class OffsetIndexCheck:
             self.due = batch.position + 1  # The next batch may be the awaited one.
 
     def _pass_over(self, position: int, problem: str) -> None:
-        """Marks all entries that point before this position as wrong."""
+        """Marks as wrong all remaining index entries that point to a place before `position` in the segment file."""
         index = self._index
         while self._slot < len(index.positions) and index.positions[self._slot] < position:
             offset = index.base_offset + index.relative_offsets[self._slot]
@@ -89,7 +93,9 @@ class OffsetIndexCheck:
             self._awaited = None
 
     def skip(self, end: int) -> None:
-        """Skips the entries that point into a damaged range ending at `end`, since they cannot be verified."""
+        """Skips the index entries that point into a damaged byte range of the segment, because they cannot be verified.
+        The range ends at `end`.
+        """
         positions = self._index.positions
         self._awaited = None
         while self._slot < len(positions) and positions[self._slot] < end:
@@ -102,7 +108,7 @@ class OffsetIndexCheck:
 
 
 class TimeIndexCheck:
-    """Checks a time index against its segment's batches, which are added in order.
+    """Checks a time index against its segment's batches. The caller adds the batches in order.
 
     The caller must stop adding batches at the first damaged one. That batch may have had the largest timestamp, so
     later entries cannot be verified.

@@ -1,4 +1,6 @@
-"""Finds the files of a log as the next start will see them, without the leftovers of interrupted operations."""
+"""Finds the files of a log as the node will see them at its next start. Files that interrupted operations have left
+behind are excluded.
+"""
 
 from __future__ import annotations
 
@@ -22,11 +24,11 @@ _MEANINGS: Final = {
 class SegmentFiles(NamedTuple):
     base_offset: int
     names: dict[str, str]
-    """The segment's file names by suffix. After a finished compaction they may still end with `.swap`."""
+    """The segment's file names by suffix. After a finished compaction the names may still end with `.swap`."""
 
     @property
     def is_whole(self) -> bool:
-        """Whether the segment has a `.log` file, without which its indexes are useless."""
+        """Whether the segment has a `.log` file, without which the segment's indexes are useless."""
         return LOG in self.names
 
     def name_of(self, suffix: str) -> str:
@@ -35,7 +37,9 @@ class SegmentFiles(NamedTuple):
 
 
 def find_segments(files: ReadableFiles, directory: str, names: list[str], findings: Findings) -> list[SegmentFiles]:
-    """Returns the segments in offset order, and reports leftovers."""
+    """Returns a log's segments in offset order. Files that interrupted operations have left behind are reported as
+    findings.
+    """
     leftovers = leftovers_among(files, directory, names)
     swapped = finished_among(leftovers)
     with suppress(CorruptLogError):  # It is reported below.

@@ -1,9 +1,9 @@
-"""Checks one log: its segments and its auxiliary files.
+"""Checks one log: its segments and its auxiliary files, such as indexes and producer snapshots.
 
-After a clean shutdown, every file must be correct. After an unclean shutdown, the next start recovers the log from the
-segment that holds the recovery point: it truncates the log where the valid batches end, and rebuilds the auxiliary
-files. So in the segments that will be recovered, only the batches are checked. Everything below the recovery point was
-synced, and must be present.
+After a clean shutdown, every file must be correct. After an unclean shutdown, the node's next start recovers the log,
+beginning with the segment that holds the recovery point: it truncates the log where the valid batches end, and rebuilds
+the auxiliary files. So in the segments that will be recovered, only the batches are checked. Everything below the
+recovery point was synced, and must be present.
 
     damaged range before valid batches     damage: readers stop there, or recovery truncates the rest
     damaged range at a segment's end       a torn write, if it is beyond the recovery point
@@ -43,8 +43,8 @@ _NEVER: Final = 2**63
 
 
 class ProducerFiles:
-    """Checks the producer snapshots and transaction indexes of one log against its batches, which are added in
-    order.
+    """Checks the producer snapshots and transaction indexes of one log against the log's batches. The caller adds the
+    batches in order.
     """
 
     def __init__(
@@ -55,9 +55,10 @@ class ProducerFiles:
         first_offset: int,
         snapshots: Sequence[int],
     ) -> None:
-        """Prepares the check.
+        """Prepares the check of a log's producer snapshots and transaction indexes.
 
-        `snapshots` holds the offsets, in ascending order, of the producer snapshots that the next start may use.
+        `snapshots` holds the offsets, in ascending order, of the producer snapshots that the node may load at its next
+        start.
         """
         self._files = files
         self._directory = directory
@@ -65,7 +66,7 @@ class ProducerFiles:
         self._producers = ProducerCheck(files, directory, first_offset)
         self._snapshots = [offset for offset in snapshots if offset >= first_offset]
         self._due = _NEVER
-        """The offset of the next producer snapshot to compare."""
+        """The offset of the next producer snapshot that must be compared with the replayed batches."""
         self._next()
         if self._due == first_offset:
             self._begin_with_snapshot()
@@ -97,7 +98,8 @@ class ProducerFiles:
         self._producers.skip()
 
     def compare_snapshots(self, next_offset: int) -> None:
-        """Checks each producer snapshot up to `next_offset` against the replayed producer state.
+        """Checks each producer snapshot up to `next_offset` against the producer state that results from replaying the
+        log's batches.
 
         All batches before that offset must have been added.
         """
@@ -114,8 +116,9 @@ class ProducerFiles:
 
     @property
     def beyond(self) -> tuple[str, int] | None:
-        """The path and offset of the first producer snapshot beyond the batches read so far, or None if there is
-        none."""
+        """The path and offset of the first producer snapshot that lies after the batches read so far. None if there is
+        no such snapshot.
+        """
         return (self._path(self._due), self._due) if self._snapshots else None
 
     @property
@@ -124,9 +127,9 @@ class ProducerFiles:
         return self._producers.first_undecided_offset
 
     def end_of_segment(self, segment: SegmentFiles, *, is_scanned: bool) -> None:
-        """Checks a segment's transaction index after its last batch.
+        """Checks a segment's transaction index after the segment's last batch has been added.
 
-        `is_scanned` means that the next start rebuilds the index regardless of its content.
+        `is_scanned` means that the node's next start rebuilds the index, whatever the index contains.
         """
         path = f"{self._directory}/{segment.name_of(TRANSACTION_INDEX)}"
         entries: list[transaction_index.AbortedTransaction] = []
@@ -149,7 +152,9 @@ class LogState(NamedTuple):
     recovery_point: int = 0
     log_start_offset: int = 0
     completes_all_indexes: bool = False
-    """Whether the next start will append missing index entries in all segments. It does that for the metadata log."""
+    """Whether the node's next start will append missing index entries in all segments of this log. A start does so for
+    the metadata log.
+    """
 
 
 class LogReport(NamedTuple):
@@ -183,8 +188,8 @@ class LogCheck:
     ) -> None:
         """Prepares the check of the log in `directory`.
 
-        `look_at` is called for each valid batch, with the path of its segment. `on_progress` is called with the number
-        of bytes checked since its last call.
+        `look_at` is called for each valid batch, with the path of the batch's segment file. `on_progress` is called
+        with the number of bytes that were checked since the previous call.
         """
         self._files = files
         self._directory = directory
@@ -212,7 +217,7 @@ class LogCheck:
             findings.add(FindingKind.NOTE, directory, problem, "move them elsewhere, or use --repair")
         self._scanned_from = self._first_to_scan()
         self._number = 0
-        """The index of the segment that is being checked."""
+        """The position of the segment that is being checked, in the log's list of segments."""
         first_offset = self._segments[0].base_offset if self._segments else state.log_start_offset
         self._start_offset = max(first_offset, state.log_start_offset)
         self._next_offset = first_offset
@@ -299,7 +304,7 @@ class LogCheck:
             self._check_seam(segment, following)
 
     def _is_synced(self, offset: int) -> bool:
-        """Whether this offset was synced, so that no crash can have lost it."""
+        """Whether this offset was synced, to disk, so that no crash can have lost its record."""
         return self._state.is_clean or offset < self._state.recovery_point
 
     def _check_end(self) -> None:

@@ -1,4 +1,5 @@
-"""Finds lost segments by comparing each log with the directory's manifest (storage/manifest.py).
+"""Finds lost segments by comparing each log with the log directory's manifest, a file that lists the segments of all
+logs (storage/manifest.py).
 
 Some losses leave no other trace. A repair removes the log from the manifest, so these losses must be found before the
 repair, or they would never be reported.
@@ -35,8 +36,8 @@ def compare_manifest(
     """Reports segments that the directory's manifest file lists but that are lost. Returns `logs` with these losses
     added.
 
-    An outdated manifest is ignored. To recognize one, its broker epoch is compared with `broker_epochs`, the latest
-    epochs of all brokers. Pass an empty collection if they are unknown.
+    An outdated manifest is ignored. To recognize it, the manifest's broker epoch is compared with `broker_epochs`, the
+    latest epochs of all brokers. Pass an empty collection if those epochs are unknown.
     """
     found = dict(logs)
     with suppress(OSError):  # The other checks report files that cannot be read.
@@ -53,7 +54,8 @@ def compare_manifest(
 def read_proven_epochs(files: ReadableFiles, path: str, name: TopicPartition) -> LeaderEpochs | None:
     """Returns a log's leader epochs if they are known to be correct, and otherwise None.
 
-    They are known to be correct if they match the checksum that the last clean shutdown stored in the manifest.
+    The epochs are known to be correct if they match a checksum in the log directory's manifest file. The last clean
+    shutdown stored that checksum.
     """
     with suppress(OSError, DecodeError):
         broker_epoch, manifests = read_manifest(files, path)

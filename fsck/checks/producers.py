@@ -1,7 +1,7 @@
 """Verifies a log's producer snapshots and aborted transactions against its batches.
 
 The batches are replayed as in log recovery. At each snapshot, the replayed state must equal the snapshot. The replay
-then continues from the snapshot. This way, one wrong file causes only one finding, and the check holds no more
+then continues from the snapshot's state. This way, one wrong file causes only one finding, and the check holds no more
 producers in memory than the node did.
 
 Compaction removes batches, and retention removes the start of the log. So where offsets are missing, a difference is
@@ -24,8 +24,8 @@ from storage.transaction_index import AbortedTransaction
 
 
 class ProducerCheck:
-    """Replays a log's batches in order, and compares the resulting state with its producer snapshots and transaction
-    indexes.
+    """Replays a log's batches in order, and compares the resulting state with the log's producer snapshots and
+    transaction indexes.
     """
 
     def __init__(self, files: ReadableFiles, directory: str, first_offset: int) -> None:
@@ -34,10 +34,10 @@ class ProducerCheck:
         self._directory = directory
         self._state = self._new_state()
         self._start_offset = first_offset
-        """The offset at which the current replay began."""
+        """The offset at which the current replay of batches began."""
         self._is_start_known = first_offset == 0
         self._is_whole = True
-        """Whether the offsets have been contiguous since the current replay began."""
+        """Whether no offset has been missing since the current replay of batches began."""
         self._has_gaps = False
         """Whether any offset has been missing in the log so far."""
         self._next_offset = first_offset
@@ -90,7 +90,9 @@ class ProducerCheck:
     # snapshots
 
     def begin_with(self, data: bytes, offset: int) -> None:
-        """Starts the replay from the snapshot at `offset`. Raises DecodeError if it is invalid."""
+        """Starts replaying batches from the producer snapshot `data`, which was taken at `offset`. Raises DecodeError
+        if the snapshot is invalid.
+        """
         self._restart(decode_snapshot(data), offset)
 
     def compare(self, data: bytes, offset: int) -> str | None:
@@ -136,8 +138,8 @@ class ProducerCheck:
         """Returns a problem description if a producer snapshot lacks a producer that has an open transaction, or else
         None.
 
-        `producer_ids` are the producers in the snapshot. Other producers may be missing from it, because they can
-        expire.
+        `producer_ids` are the producers in the snapshot. A producer without an open transaction may be missing from the
+        snapshot, because such producers can expire.
         """
         for producer_id, known in self._state.producers.items():
             if known.current_txn_first_offset is not None and producer_id not in producer_ids:
@@ -147,10 +149,11 @@ class ProducerCheck:
     # aborted transactions
 
     def compare_aborted(self, entries: Sequence[AbortedTransaction]) -> tuple[str, int] | None:
-        """Compares the `entries` of a segment's transaction index with the aborted transactions found in its batches.
+        """Compares the `entries` of a segment's transaction index with the aborted transactions found in the segment's
+        batches.
 
-        Call this after the segment's last batch. Returns None if they agree. Otherwise returns the first problem, and
-        the offset of that transaction's abort marker.
+        Call this after the segment's last batch. Returns None if the index and the batches agree. Otherwise returns the
+        first problem, and the offset of the affected transaction's abort marker.
         """
         aborted, self._aborted = self._aborted, []
         is_known = self._is_start_known and not self._has_segment_gaps

@@ -1,4 +1,4 @@
-"""The remedy texts of the findings."""
+"""The advice that `barnabas fsck` prints with its findings."""
 
 from __future__ import annotations
 

@@ -34,14 +34,16 @@ class BatchVisitor(Protocol):
         ...
 
     def on_break(self, path: str, broken: Defect, following: RecordBatch | None) -> None:
-        """Called for each damaged range, with the first valid batch after it."""
+        """Called for each damaged byte range of a segment file. `following` is the first valid batch after the range,
+        if any.
+        """
         ...
 
 
 def has_entries(files: ReadableFiles, directory: str, segment: SegmentFiles) -> bool:
     """Whether the segment's offset index or time index has any entry, which shows that the segment once had batches.
 
-    An index of only zeros is empty, because Apache Kafka pads indexes with zeros.
+    An index that contains only zeros counts as empty, because Apache Kafka pads indexes with zeros.
     """
     paths = [f"{directory}/{segment.names[suffix]}" for suffix in (INDEX, TIME_INDEX) if suffix in segment.names]
     return any(read_whole_file(files, path).strip(b"\0") for path in paths)
@@ -61,9 +63,9 @@ class SegmentCheck:
     ) -> None:
         """Prepares the check of one segment.
 
-        `end_offset` is the next segment's base offset or the log end offset, if known. `is_scanned` means that the next
-        start will rebuild this segment's indexes. `is_completed` means that the next start will add any entries that
-        are missing at their end.
+        `end_offset` is the next segment's base offset or the log end offset, if known. `is_scanned` means that the
+        node's next start will rebuild this segment's indexes. `is_completed` means that the next start will add any
+        entries that are missing at the end of the indexes.
         """
         self._files = files
         self._directory = directory
@@ -86,8 +88,8 @@ class SegmentCheck:
     ) -> int:
         """Checks the segment, and returns the offset after its last valid batch.
 
-        It finds the same damaged ranges as a node's scrubber. `epoch_at` looks an offset up in the leader epoch
-        checkpoint.
+        This check finds the same damaged ranges as a node's scrubber. `epoch_at` returns an offset's leader epoch
+        according to the leader epoch checkpoint.
         """
         file = self._files.open(self._path)
         chain = BatchChain(file, self._size, self._segment.base_offset, self._end_offset)
@@ -137,8 +139,10 @@ class SegmentCheck:
         self._findings.add(kind, self._path, problem, remedy, position=batch.position, offset=batch.base_offset)
 
     def _check_length(self, next_offset: int) -> None:
-        """Reports a segment whose last offset is too far from its base offset for an index to represent. Compaction in
-        old Kafka versions produced such segments."""
+        """Reports a segment whose last offset is so far from its base offset that an index cannot store the difference.
+
+        Compaction in old Kafka versions produced such segments.
+        """
         if next_offset - 1 - self._segment.base_offset <= RELATIVE_OFFSET_MAX:
             return
         problem = f"its last offset, {next_offset - 1}, is too far from its first"
@@ -188,7 +192,7 @@ class SegmentCheck:
 def problem_with_records(batch: RecordBatch) -> tuple[FindingKind, str] | None:
     """Checks that a batch's records can be decoded, and agree with its header. The batch must have a valid CRC.
 
-    Returns the kind and description of the problem, or None. Fewer records than offsets is not a problem, because
+    Returns the kind and description of the problem, or None. A batch may have fewer records than offsets, because
     compaction removes records. A batch without such gaps is checked quickly, by the C extension.
     """
     count, offsets_count = batch.records_count, batch.last_offset_delta + 1

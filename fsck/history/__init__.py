@@ -7,11 +7,11 @@ runs on each stopped node. Start reading at planning.py.
     steps.py        changes the files
 
 A *history* is one version of the metadata log, together with the partition logs that belong to it. The voter whose
-history is kept gets a metadata snapshot with far higher epochs and offsets. All other nodes move their metadata log
+history is kept is given a metadata snapshot with far higher epochs and offsets. All other nodes move their metadata log
 aside, and vote only for a node that has this snapshot. So the nodes can start in any order. At its next start, each
 broker moves its discarded partition logs aside (`broker/node/discarded_logs.py`). A node on which the command was not
 run rejects the snapshot (`protocol/extensions/histories.py`).
 
-If the node whose history is kept is not a voter, it cannot lead. It then writes the snapshot to a file, and the
+If the node whose history is kept is not a voter, it cannot lead. That node then writes the snapshot to a file, and the
 operator gives the file to a voter.
 """

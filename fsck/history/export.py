@@ -1,5 +1,5 @@
-"""The file in which `barnabas keep-history` transfers the chosen metadata to a voter, if the node that has this
-metadata is not a voter itself.
+"""The export file of `barnabas keep-history`. If the node whose metadata is kept is not a voter, this file carries the
+metadata to a voter.
 
 The file consists of a checksum, followed by MessagePack.
 """
@@ -38,9 +38,9 @@ def encode_export(export: HistoryExport) -> bytes:
 
 
 def read_export(files: ReadableFiles, path: str) -> HistoryExport:
-    """Reads the file that `keep-history` exported on the chosen node.
+    """Reads the metadata file that `keep-history` has exported on the node whose history is kept.
 
-    Raises DecodeError if it is damaged, and OSError.
+    Raises DecodeError if the file is damaged, and OSError if it cannot be read.
     """
     content = files.read_bytes(path)
     body = content[_CRC_BYTES:]

@@ -1,4 +1,5 @@
-"""Builds the metadata with which a cluster continues after `keep-history` has chosen one of its diverged histories.
+"""Builds the metadata with which a cluster continues after `keep-history` has chosen one of the cluster's diverged
+metadata logs.
 
 The metadata looks like that of a cluster after a power failure. Each partition has no leader, and waits for the one
 replica whose log is kept, called its *source*. The controller therefore records the election of that replica as a
@@ -21,14 +22,16 @@ from protocol.extensions.log_recovery import UNKNOWN, Candidate, PendingElection
 from protocol.ids import TopicPartition
 
 PRODUCER_ID_GAP: Final = 1_000_000_000
-"""The number of producer ids that `keep-history` skips.
+"""The number of producer ids that `keep-history` skips when it chooses one of a cluster's diverged metadata logs.
 
 Running producers may have got their ids from the metadata log that is discarded. These ids must not be assigned again.
 """
 
 
 def list_complete_replicas(partition: PartitionRegistration) -> list[int]:
-    """Returns the replicas that had all acknowledged records, the most reliable first."""
+    """Returns the brokers whose replicas of the partition have, or once had, all acknowledged records. The most
+    reliable come first: the leader, then the ISR, then the ELR.
+    """
     known = (partition.leader, *partition.isr, *partition.elr, *partition.last_known_elr, *candidate_ids(partition))
     return [each for each in known if each in partition.replicas]
 
@@ -36,9 +39,9 @@ def list_complete_replicas(partition: PartitionRegistration) -> list[int]:
 def choose_source(partition: PartitionRegistration, side: Collection[int], absent: Collection[int] = ()) -> int:
     """Returns the broker whose replica of a partition is kept when `keep-history` resolves a split cluster.
 
-    `side` has the brokers that the user chose to keep. They are preferred even if they lag, because other brokers may
-    have records that are to be discarded. The brokers in `absent` have no folder for the partition, and are chosen
-    last.
+    `side` has the brokers that the user chose to keep. These brokers are preferred even if their replicas lag, because
+    other brokers may have records that are to be discarded. The brokers in `absent` have no folder for the partition,
+    and are chosen last.
     """
     ranked = [*list_complete_replicas(partition), *without(partition.replicas, partition.adding_replicas)]
     return min(ranked, key=lambda each: (each in absent, each not in side))

@@ -47,7 +47,7 @@ class NodeFacts(NamedTuple):
     metadata_folder: str
     """The name of the folder that holds this node's metadata log.
 
-    It differs from the usual name if an interrupted `keep-history` has renamed the folder.
+    The name differs from the usual name if an interrupted `keep-history` has renamed the folder.
     """
     earlier_choice: HistoryChoice | None
     image: MetadataImage
@@ -67,14 +67,14 @@ class KeepPlan(NamedTuple):
     image: MetadataImage
     snapshot_id: OffsetAndEpoch
     lagging: list[TopicPartition]
-    """The partitions whose kept replica was out of sync, and so may lack records."""
+    """The partitions in which the replica that `keep-history` keeps was out of sync, and so may lack records."""
     elsewhere: list[TopicPartition]
-    """The partitions that have no replica on the nodes whose history is kept."""
+    """The partitions that have no replica on the nodes whose data the user chose to keep with `keep-history`."""
     side: Sequence[int]
     needs_voter: bool
-    """Whether this node is not a voter.
+    """Whether this node's metadata must be exported to a voter.
 
-    If so, its metadata must be exported to a voter, because only a voter can lead the quorum.
+    That is needed if this node is not a voter itself, because only a voter can lead the quorum.
     """
 
 
@@ -88,7 +88,8 @@ class DiscardPlan(NamedTuple):
     imported: HistoryExport | None = None
     """The metadata that this voter will adopt instead of its own, or None.
 
-    It comes from the export file of a node that was chosen in `keep-history`, but is not a voter.
+    If the node that the user chose in `keep-history` is not a voter, it exports its metadata to a file. This field
+    holds that file's content.
     """
 
 
@@ -160,7 +161,7 @@ def plan_choice(facts: NodeFacts, side: Sequence[int], imported: HistoryExport |
     """Decides whether `keep-history` keeps or discards this node's metadata log. Raises HistoryError.
 
     `side` has the nodes whose records the user chose to keep. Only `side[0]` keeps its metadata. If that node is not a
-    voter, it exports the metadata to a file, and one voter receives it as `imported`.
+    voter, it exports the metadata to a file, and one voter receives the file's content as `imported`.
     """
     if imported is not None:
         choice = _build_choice(facts)
@@ -197,9 +198,10 @@ def _check_can_import(facts: NodeFacts, side: Sequence[int], imported: HistoryEx
 
 
 def _rank_node(facts: NodeFacts) -> int:
-    """Returns this node's position in a list of the sorted voters followed by the other brokers.
+    """Returns this node's position in a list that has the sorted voter ids first, and then the sorted ids of the other
+    brokers.
 
-    Nodes that have the same metadata all get different numbers.
+    So no two nodes with the same metadata get the same number.
     """
     others = {facts.node_id, *facts.image.cluster.brokers} - set(facts.voter_ids)
     return [*sorted(facts.voter_ids), *sorted(others)].index(facts.node_id)

@@ -1,4 +1,7 @@
-"""Applies a plan of `planning.py`. After an interruption at any step, planning and applying again finishes the work."""
+"""Changes a node's files according to the plan that `planning.py` has made for `barnabas keep-history`.
+
+If the command is interrupted at any step, running it again finishes the work.
+"""
 
 from __future__ import annotations
 
@@ -65,8 +68,8 @@ def _keep(files: Files, facts: NodeFacts, plan: KeepPlan, stray_name: str, now_m
 def _export(files: Files, facts: NodeFacts, plan: KeepPlan, stray_name: str, now_ms: int) -> None:
     """Exports this node's metadata to a file, which the operator must take to a voter. Moves the metadata log aside.
 
-    The node later fetches the metadata back from the quorum. So it cannot finish starting until a voter has imported
-    the file.
+    The node later fetches the metadata back from the quorum. So the node cannot finish starting until a voter has
+    imported the file.
     """
     voters = facts.membership.voters
     export = HistoryExport(
@@ -133,7 +136,8 @@ def _encode_snapshot(facts: NodeFacts, plan: KeepPlan, now_ms: int) -> bytes:
 def _write_snapshot(files: Files, log_dir: str, snapshot_id: OffsetAndEpoch, content: bytes) -> None:
     """Writes a metadata snapshot atomically.
 
-    The next start begins the log there, as it does after fetching a snapshot.
+    At the node's next start, the metadata log begins at the snapshot's end, as it does after a snapshot was fetched
+    from the leader.
     """
     raw = SnapshotFileWriter(files, f"{log_dir}/{DIRECTORY_NAME}", snapshot_id)
     raw.append(content)

@@ -1,7 +1,8 @@
 """The backup of the files that a repair changes: a tar file in the log directory, which Barnabas and Kafka ignore.
 
-`tar -xf FILE -C DIRECTORY` restores everything. The archive is synced before any file in it is changed. After a crash
-it is readable up to its last complete member, and the next repair starts a new one.
+`tar -xf FILE -C DIRECTORY` restores everything. The archive is synced before the original of any file in it is changed.
+After a crash, the archive is readable up to the last file that was completely added. The next repair starts a new
+archive.
 """
 
 from __future__ import annotations
@@ -22,9 +23,10 @@ _END: Final = bytes(2 * _BLOCK_BYTES)
 
 class Archive:
     def __init__(self, files: Files, directory: str, name: str, *, owner: tuple[int, int] = (0, 0)) -> None:
-        """Prepares the archive, whose file is created when the first file is backed up.
+        """Prepares the tar archive in which a repair backs up files. The archive is not created until the first file is
+        backed up.
 
-        `owner` is the user and group of its members.
+        `owner` is the user id and group id that the archive records for each file.
         """
         self.path = f"{directory}/{name}"
         self._files = files
@@ -39,7 +41,9 @@ class Archive:
         return self._file is not None
 
     def keep(self, *names: str) -> None:
-        """Backs up files, given by relative path, and syncs the archive. Skips missing and already archived files."""
+        """Backs up files, given by relative path, and syncs the archive. A file is skipped if it is missing or already
+        in the archive.
+        """
         added = [name for name in names if name not in self._kept and self._files.exists(f"{self._directory}/{name}")]
         if not added:
             return
@@ -70,7 +74,9 @@ class Archive:
         return next(path for path in chain([self.path], others) if not self._files.exists(path))
 
     def _append(self, file: File, name: str, start: int) -> int:
-        """Appends a file, and returns its size in the archive."""
+        """Appends a file to the archive, and returns the number of bytes that it takes there, including header and
+        padding.
+        """
         path = f"{self._directory}/{name}"
         member = tarfile.TarInfo(name)
         member.size = size = self._files.file_size(path)
@@ -89,7 +95,9 @@ class Archive:
 
 
 def copy(source: File, start: int, end: int, target: File, position: int) -> int:
-    """Copies a range of a file to a position in another, and returns its size. Raises OSError on a short read."""
+    """Copies the bytes from `start` to `end` of `source` to `position` in `target`, and returns their number. Raises
+    OSError if `source` ends too early.
+    """
     for at in range(start, end, CHUNK_BYTES):
         size = min(CHUNK_BYTES, end - at)
         data = read_range(source, size, at)

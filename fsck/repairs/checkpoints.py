@@ -17,7 +17,9 @@ _LINE: Final = re.compile(rb"^([a-zA-Z0-9._-]{1,249}) (\d{1,10}) (\d{1,19})\r?$"
 
 
 def read_offsets(files: ReadableFiles, path: str) -> tuple[dict[TopicPartition, int], bool]:
-    """Returns a checkpoint's offsets and whether it is intact. From a damaged one, every valid line is used."""
+    """Returns the offsets in a checkpoint file, and whether the file is intact. If the file is damaged, the offsets
+    come from its valid lines.
+    """
     if not files.exists(path):
         return {}, True
     data = read_whole_file(files, path)
@@ -29,7 +31,9 @@ def read_offsets(files: ReadableFiles, path: str) -> tuple[dict[TopicPartition, 
 
 
 def write_changed(files: Files, directory: str, name: str, changes: Mapping[TopicPartition, int | None]) -> None:
-    """Durably changes entries of a checkpoint. None removes an entry."""
+    """Durably changes entries of an offset checkpoint file. A value of None in `changes` removes that partition's
+    entry.
+    """
     path = f"{directory}/{name}"
     known, is_whole = read_offsets(files, path)
     changed = {each: offset for each, offset in {**known, **changes}.items() if offset is not None}

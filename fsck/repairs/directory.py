@@ -4,7 +4,7 @@
     steps   duplicate logs, future replicas, each damaged log, meta.properties
     end     update the checkpoints from the logs, and restore the clean shutdown file
 
-A log that has lost a batch is not repaired if other brokers have replicas: if the repaired replica became the leader,
+A log that has lost a batch is not repaired if other brokers have replicas. If the repaired replica became the leader,
 the followers would lose that batch too. The log must be copied from the other replicas instead.
 """
 
@@ -59,19 +59,21 @@ class ClusterInfo(NamedTuple):
     others: Mapping[TopicPartition, Sequence[int]] = {}
     """For each partition, the other brokers that have a replica."""
     places: Mapping[TopicPartition, Uuid] = {}
-    """For each partition on this node, the id of the log directory that it is assigned to."""
+    """For each partition on this node, the id of the log directory that the partition is assigned to."""
     registered: Mapping[int, Sequence[Uuid]] = {}
-    """The ids of the directories of each broker."""
+    """The ids of the log directories that each broker has registered, by broker id."""
     node_id: int | None = None
-    """The node that owns these directories."""
+    """The id of the node whose log directories are being repaired."""
     main_id: Uuid | None = None
-    """The id of the directory with the metadata log, which identifies the node as a voter."""
+    """The id of the log directory that holds the metadata log. The quorum identifies a voter by this id."""
     is_alone: bool = False
     """Whether this is a single-node cluster."""
 
 
 class Rename:
-    """Renames a log's folder out of the way, with a suffix that gives the reason."""
+    """A repair step that renames a log's folder, so that the node no longer loads it. The new name's suffix gives the
+    reason.
+    """
 
     lost: Sequence[LostRecords] = ()
     notes: Sequence[str] = ()
@@ -93,7 +95,8 @@ class Rename:
 class CheckpointStep:
     """The repair step that updates a log directory's offset checkpoints to match its logs.
 
-    It runs after the steps in `repaired`, and uses the offsets that result from them.
+    This step runs after the steps in `repaired`, which repair single logs, and uses the offsets that result from those
+    steps.
     """
 
     notes: Sequence[str] = ()
@@ -174,7 +177,8 @@ def plan_repair(
 
 
 def foreign_folders(files: ReadableFiles, paths: Iterable[str]) -> list[tuple[str, str]]:
-    """Finds the partition folders that contain unrelated files which would keep Apache Kafka from starting.
+    """Finds the partition folders that contain unrelated files. Apache Kafka would refuse to start because of such
+    files.
 
     Returns (log directory, folder name) pairs.
     """
@@ -331,12 +335,14 @@ class _Planner:
         return max((each for each in known if 0 < each <= limit), default=None)
 
     def _is_sole(self, name: TopicPartition) -> bool:
-        """Whether no other broker has a replica."""
+        """Whether this node has the partition's only replica."""
         others = self._cluster.others.get(name)
         return self._is_only_replica or (self._cluster.is_alone if others is None else not others)
 
     def _leave_to_others(self, location: LogLocation) -> None:
-        """Reports a damaged log as not repaired, because other brokers may have its lost records."""
+        """Reports that a damaged log will not be repaired, because other brokers may still have the records that it has
+        lost.
+        """
         others = self._cluster.others.get(location.topic_partition)
         if others is None:
             problem = "records are damaged, and it is not known here whether other brokers have replicas"
@@ -367,7 +373,7 @@ class _Planner:
                 self._plan_log(directory, str(name), FindingKind.DAMAGE)
 
     def _lost_logs(self, path: str, report: DirectoryReport) -> list[LostRecords]:
-        """Returns the logs whose folders are missing."""
+        """Returns the lost offset range of each log whose folder is missing."""
         there = {
             parsed.topic_partition
             for each in self._files.list_dir(path)
@@ -408,7 +414,9 @@ class _Planner:
 def run_repair(
     files: Files, steps: Sequence[Step], archives: Mapping[str, Archive], on_step: Callable[[Step], None] = nothing
 ) -> list[UnrepairedDamage]:
-    """Runs the steps, and returns the failures. A failed step leaves its unrepaired files unchanged."""
+    """Runs the repair steps, and returns the failures. If a step fails, the files that it has not repaired yet stay
+    unchanged.
+    """
     marks: dict[str, bytes] = {}
     failed = []
     has_lost = False
@@ -445,7 +453,8 @@ def _describe_failure(path: str, error: Exception) -> UnrepairedDamage:
 def _remove_clean_shutdown_file(files: Files, directory: str, archive: Archive) -> bytes:
     """Removes the clean shutdown file, so that a start during the repair recovers any half-done work.
 
-    Returns the file's content, so that it can be restored afterwards, or empty bytes if there was no such file.
+    Returns the file's content, so that the file can be restored after the repair. Returns empty bytes if there was no
+    such file.
     """
     path = f"{directory}/{CLEAN_SHUTDOWN}"
     if not files.exists(path):

@@ -1,4 +1,6 @@
-"""Repairs meta.properties from the other directories' files and the cluster metadata."""
+"""Repairs a log directory's meta.properties, using the meta.properties of the node's other directories and the cluster
+metadata.
+"""
 
 from __future__ import annotations
 
@@ -46,17 +48,21 @@ class _Partial(NamedTuple):
 
 
 class Owner(NamedTuple):
-    """The cluster's metadata about the node that owns these directories."""
+    """The cluster's metadata about the node that owns the log directories that are being repaired."""
 
     node_id: int | None
     registered: Mapping[int, Sequence[Uuid]]
-    """The ids of the directories of each broker."""
+    """The ids of the log directories that each broker has registered, by broker id."""
     main: str | None
-    """The directory with the metadata log, which takes precedence in a conflict."""
+    """The log directory that holds the metadata log. If the directories' meta.properties files disagree, this
+    directory's file wins.
+    """
     main_id: Uuid | None
-    """The directory id that the directory with the metadata log must have."""
+    """The required directory id for the log directory that holds the metadata log."""
     is_alone: bool
-    """Whether this is a single-node cluster, whose id no other node has to know."""
+    """Whether this is a single-node cluster. If so, a lost cluster id can be replaced, because no other node has to
+    know it.
+    """
 
 
 def plan_identities(
@@ -84,7 +90,7 @@ class _Planner:
         self._free = [each for each in self._ours if each not in named and each != owner.main_id]
         """The directory ids that this node has registered, but that no meta.properties contains.
 
-        They are given to directories that have lost their id.
+        These ids are given to directories that have lost their id.
         """
         self._used: set[Uuid] = set()
 

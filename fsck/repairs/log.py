@@ -1,9 +1,10 @@
 """Repairs one log: rewrites its damaged segments, then runs crash recovery on the whole log.
 
 The order of the steps makes an interruption harmless. First the segments are replaced one by one, atomically and
-without their indexes. The log keeps its recovery point meanwhile, because a start would otherwise take the remaining
-damage for a torn write, and cut the log off there. Then the recovery point is removed. That makes recovery scan the
-whole log and rebuild its other files, in this repair or else in the next repair or start.
+without their indexes. The log keeps its recovery point meanwhile, because a node that starts would otherwise mistake
+the remaining damage for a torn write, and cut the log off there. Then the recovery point is removed. That makes
+recovery scan the whole log and rebuild its other files, either in this repair or, after an interruption, in the next
+repair or start.
 """
 
 from __future__ import annotations
@@ -68,7 +69,9 @@ class LogStep:
         topic_id: Uuid | None,
         now_ms: int,
     ) -> None:
-        """Creates the step. If the log has lost its topic id, `topic_id` is written to it."""
+        """Creates the step that repairs one log. If the log has lost its topic id, the step writes `topic_id` to the
+        log's folder.
+        """
         self.directory = location.directory
         self.path = location.path
         self.topic_partition = location.topic_partition
@@ -173,8 +176,8 @@ class LogStep:
     def _rebuilt_files(self, names: Sequence[str]) -> list[tuple[int, str]]:
         """Returns (base offset, suffix) for each index or producer snapshot that log recovery will rebuild.
 
-        In a tiered log, the first producer snapshot is left out. It cannot be rebuilt, because its data comes from
-        segments that are only in tiered storage.
+        In a tiered log, the first producer snapshot is left out. That snapshot cannot be rebuilt, because its data
+        comes from segments that are only in tiered storage.
         """
         first = remote_end_offset(self._files, self.path)
         return [each for each in _beside(names) if each != (first, SNAPSHOT)]
@@ -232,7 +235,8 @@ class LogStep:
 
 
 def _out_of_the_way(files: Files, path: str, segments: Sequence[SegmentPlan]) -> list[SegmentPlan]:
-    """Renames each misnamed segment file whose current name another segment needs. Returns the updated plans.
+    """Gives a misnamed segment file a temporary name if another segment needs its current name. Returns the updated
+    plans for all segments.
 
     The temporary name is the base offset without leading zeros, such as `500.log`. If the repair is interrupted, the
     next run still recognizes that file as a segment.

@@ -2,7 +2,8 @@
 
 A batch's CRC does not cover its offset, length, magic and leader epoch. But these four fields can be derived from the
 neighbouring batches, so a batch that is damaged only in them is corrected and kept. Any other damaged batch is
-discarded, and its offsets are reported as lost. Later batches keep their offsets, since any log may have gaps.
+discarded, and its offsets are reported as lost. Later batches keep their offsets, because gaps in the offsets are valid
+in any log.
 """
 
 from __future__ import annotations
@@ -51,13 +52,15 @@ class LostRange(NamedTuple):
 
 class SegmentPlan(NamedTuple):
     name: str
-    """The current file name."""
+    """The segment file's name before the repair."""
     base_offset: int
     size: int
     pieces: Sequence[tuple[int, int]]
-    """The start and end of each byte range to keep."""
+    """The start and end of each byte range of the segment file that the repair keeps."""
     edits: Sequence[tuple[int, bytes]]
-    """Corrections within the kept byte ranges, each as its position in the current file and the right bytes."""
+    """The corrections within the kept byte ranges of the segment file, as (position in the unrepaired file, correct
+    bytes).
+    """
 
     @property
     def new_name(self) -> str:
@@ -75,17 +78,17 @@ class SegmentPlan(NamedTuple):
 class LogPlan(NamedTuple):
     segments: Sequence[SegmentPlan]
     removed: Sequence[tuple[str, int]]
-    """The segment files from which nothing is kept, and their sizes."""
+    """The segment files from which the repair keeps nothing, as (file name, size)."""
     lost: Sequence[LostRange]
     kept_up_to: int
-    """The offset after the last kept batch."""
+    """The offset after the last batch that the repair keeps."""
     end_offset: int
-    """The former log end offset. It must be restored, so that no offset is assigned twice."""
+    """The log end offset before the damage. The repair must restore it, so that no offset is assigned twice."""
     overlapped: Sequence[LostRange]
     """The offsets that are lost because two segments overlap, and only the dropped segment has batches for them.
 
-    These batches are not copied into the kept segment. Compaction may have removed them from it on purpose, so copying
-    them could bring back deleted keys.
+    These batches are not copied into the kept segment. Compaction may have removed them from the kept segment on
+    purpose, so copying them could bring back deleted keys.
     """
 
     @property
@@ -99,7 +102,7 @@ class LogPlan(NamedTuple):
 
 
 class _Source(NamedTuple):
-    """A segment file to salvage batches from. `name` is empty if the file is missing."""
+    """A segment file from which a repair tries to recover batches. `name` is empty if the file is missing."""
 
     first_offset: int
     name: str
@@ -129,10 +132,10 @@ def plan_salvage(
 ) -> LogPlan:
     """Plans which batches of a damaged log to keep.
 
-    `end_offset` is a lower bound for the log end offset, if one is known. `is_end_exact` says that it is the exact log
-    end offset. `start_offset` is used only if the log has no files left. `incomplete` holds the base offsets of the
-    segments that are lost or have lost their end. Pass `epochs` only if they are known to be right, because batches
-    that contradict them are corrected.
+    `end_offset` is a lower bound for the log end offset, if one is known. `is_end_exact` says that `end_offset` is the
+    exact log end offset. `start_offset` is used only if the log has no files left. `incomplete` holds the base offsets
+    of the segments that are lost or have lost their end. Pass the leader epochs in `epochs` only if they are known to
+    be right, because any batch that contradicts them is corrected.
     """
     return _Salvage(
         files, directory, end_offset, incomplete, epochs, is_end_exact=is_end_exact, start_offset=start_offset
@@ -161,20 +164,24 @@ class _Salvage:
         self._incomplete = incomplete
         self._epochs = epochs
         self._next_offset = self._sources[0].first_offset if self._sources else min(start_offset, end_offset or 0)
-        """The offset after everything that is kept or known to be lost."""
+        """The offset that follows all offsets which the repair has so far either kept or found to be lost."""
         self._kept_up_to = self._next_offset
         self._lost: list[LostRange] = []
         self._broken: list[DamagedRange] = []
-        """The damaged ranges since the last valid batch. The next valid batch shows which offsets they had."""
+        """The damaged byte ranges since the last valid batch. The next valid batch will show which offsets these ranges
+        had.
+        """
         self._pieces: list[tuple[int, int]] = []
         self._first_offset: int | None = None
-        """The offset of the first kept batch of the current file."""
+        """The offset of the first batch that the repair keeps from the current segment file."""
         self._edits: list[list[tuple[int, bytes]]] = [[] for _ in self._sources]
         self._runs: list[_EpochRun] = []
         self._kept_bounds = array("Q")
-        """The offset ranges of the kept batches that have records, as a flat list of alternating starts and ends."""
+        """The offset ranges of the non-empty batches that the repair keeps, as a flat list: start, end, start, end, and
+        so on.
+        """
         self._misplaced: list[range] = []
-        """The offsets of the intact batches that are not kept."""
+        """The offsets of the intact batches that the repair does not keep."""
 
     def run(self) -> LogPlan:
         plans: list[SegmentPlan | None] = []
@@ -208,7 +215,9 @@ class _Salvage:
         ]
 
     def _read(self, number: int, source: _Source, size: int, following: int | None) -> SegmentPlan | None:
-        """Scans one file. Returns None if nothing of it is kept."""
+        """Scans one segment file, and returns the plan for repairing it. Returns None if the repair keeps nothing of
+        the file.
+        """
         if size == 0:
             is_end = number + 1 == len(self._sources) and source.first_offset >= self._next_offset
             if source.is_emptied or source.first_offset in self._incomplete:
@@ -239,8 +248,8 @@ class _Salvage:
     def _known_end(self, following: int | None) -> int | None:
         """Returns the offset at which the current segment file should end, or None if that is unknown.
 
-        Normally this is `following`, the first offset of the next file. For the last file, it is the `end_offset` given
-        to `plan_salvage`, if the batches read so far end before it.
+        Normally this is `following`, the first offset of the next file. For the last file, the result is the
+        `end_offset` that was given to `plan_salvage`, provided that the batches read so far end before that offset.
         """
         if following is None and self._end_offset is not None and self._end_offset > self._next_offset:
             return self._end_offset
@@ -323,7 +332,8 @@ class _Salvage:
     def _repair_epochs(self) -> None:
         """Plans to correct the leader epoch of any batch that is out of order with its two neighbours.
 
-        For example, in the epochs 3, 9, 3, the 9 becomes 3. Epochs never decrease in a log, so the 9 must be damage.
+        For example, in the epochs 3, 9, 3, the 9 becomes 3. Epochs never decrease in a log, so the 9 must be a
+        corrupted value.
         """
         before = _NO_EPOCH
         for run, following in zip_longest(self._runs, self._runs[1:]):
@@ -358,8 +368,8 @@ def _restore_batch(
 ) -> tuple[RecordBatch | None, bool]:
     """Tries to recover a batch from a damaged byte range. This works if only the fields outside its CRC are damaged.
 
-    Returns a pair. The first item is the corrected batch, or None. The second is False if the range only repeats
-    earlier offsets, so that dropping it loses nothing.
+    Returns a pair. The first item is the corrected batch, or None. The second item is False if the range only repeats
+    earlier offsets, so that dropping the range loses nothing.
     """
     batch = _read_intact_batch(file, broken)
     if batch is None:
@@ -389,7 +399,7 @@ def _merge_ranges(lost: Sequence[LostRange]) -> list[LostRange]:
 
 
 def _find_sources(files: ReadableFiles, directory: str) -> list[_Source]:
-    """Returns the segment files ordered by their contents, regardless of their names."""
+    """Returns the segment files ordered by the offsets that they contain, regardless of the files' names."""
     if not files.is_dir(directory):
         return []
     names = files.list_dir(directory)

@@ -1,4 +1,6 @@
-"""The steps of a repair. Each can be described before it runs, and leaves valid files."""
+"""The steps of a repair. Each step can be described to the operator before it runs, and leaves the files in a valid
+state.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +17,7 @@ class LostRecords(NamedTuple):
     topic_partition: TopicPartition
     first_offset: int
     last_offset: int | None
-    """The last lost offset, or None if the loss reaches to the unknown end of the log."""
+    """The last lost offset. None if everything up to the end of the log is lost, and that end is unknown."""
 
     def __str__(self) -> str:
         if self.last_offset is None:
@@ -26,7 +28,7 @@ class LostRecords(NamedTuple):
 
 
 class UnrepairedDamage(NamedTuple):
-    """Damage that is not repaired, with its remedy."""
+    """Damage that `barnabas fsck` does not repair, with advice for the operator."""
 
     path: str
     problem: str
@@ -57,9 +59,13 @@ class Step(Protocol):
 
     @property
     def size(self) -> int:
-        """The maximum number of bytes that the step writes, including the backup."""
+        """The maximum number of bytes that the step writes, including its backup copies of the files that it
+        changes.
+        """
         ...
 
     def run(self, archive: Archive) -> None:
-        """Runs the step, first backing up the files that it changes in `archive`. Raises OSError and StorageError."""
+        """Backs up in `archive` the files that the step will change, and then runs the step. Raises OSError and
+        StorageError.
+        """
         ...
