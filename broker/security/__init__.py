@@ -6,14 +6,15 @@
     quotas/                client quotas
 
 `broker/node/node_security.py` builds these from the configuration, and reloads certificates without closing
-connections. SCRAM users and delegation tokens are metadata, so authentication reads this node's image. Signing keys and
-Kerberos use a thread. `credentials/` authenticates outgoing connections.
+connections. SCRAM users and delegation tokens are metadata, so authentication reads this node's metadata image. OAuth
+signing keys are loaded on a thread, and outgoing Kerberos logins are prepared on a thread. `credentials/` authenticates
+outgoing connections.
 
 `denials.py` selects the denials that can keep an application from working, and `broker/environment/refusals.py` detects
 when they repeat. `broker/node/refusal_monitor.py` drops the denials whose cause has been fixed, and
 `admin/diagnosis/grants.py` builds the ACL commands that would fix the remaining ones.
 
-A broker's handler writes to the audit log with `log_changes` of `audit.py`; `broker/controller/audited_changes.py` does
-so for controller requests. When access is revoked, `broker/network/server/revocation.py` closes connections,
-`broker/controller/scram_users.py` removes tokens, and `gateway/http/logins.py` checks logins again.
+A broker's request handlers write to the audit log with `log_changes` of `audit.py`. For controller requests,
+`broker/controller/audited_changes.py` writes the entries. When access is revoked, `broker/network/server/revocation.py`
+closes connections, `broker/controller/scram_users.py` removes tokens, and `gateway/http/logins.py` checks logins again.
 """

@@ -15,7 +15,9 @@ from protocol.messages.delete_acls import DeleteAclsRequest
 from protocol.messages.describe_acls import DescribeAclsRequest
 
 _TYPE, _NAME, _PATTERN, _PRINCIPAL, _HOST, _OPERATION, _PERMISSION = map(itemgetter, range(7))
-"""Getters for an Acl's fields by index, which is faster than by name: a filter may scan 100,000 ACLs."""
+"""Getters for the fields of an `Acl`. They use indexes, which are faster than names. That matters because a filter may
+scan 100,000 ACLs.
+"""
 
 ACLS_AT_ONCE: Final = 200
 FEW: Final = 5
@@ -82,13 +84,14 @@ class AclFilter(NamedTuple):
 
 
 class FilteredAcls:
-    """Finds the ACLs that match each of a request's filters, in time-sliced steps. With many filters, it first indexes
-    the ACLs by resource name or principal.
+    """Finds the ACLs that match each filter of a request, in short steps that do not block the event loop.
+
+    If there are many filters, the ACLs are first indexed by resource name or principal.
     """
 
     def __init__(self, acls: Mapping[Uuid, Acl], filters: int) -> None:
-        """Prepares to search `acls`. `filters` is the number of filters: for a few, scanning is faster than
-        indexing.
+        """Prepares to search `acls`. `filters` is the number of filters in the request. For only a few filters,
+        scanning the ACLs is faster than indexing them.
         """
         self._acls = acls
         self._is_sorted = filters > FEW

@@ -2,8 +2,8 @@
 
     resource type -> literal or prefixed -> name -> (principal, host) -> ACLs
 
-A check takes a few lookups, regardless of the number of ACLs: for the name, for `*`, and for each prefix of the name
-that is as long as some prefixed pattern. A deny ACL overrides all allow ACLs.
+A check takes a few lookups, regardless of the number of ACLs. It looks up the resource's name, `*`, and each prefix of
+the name that has the same length as some prefixed pattern. A deny ACL overrides all allow ACLs.
 
 Counterpart: AclCache, StandardAuthorizerData.findAclRule (with identical results), Authorizer.authorizeByResourceType.
 """
@@ -25,10 +25,9 @@ _ALLOWED_BY: Final = {
     ),
     Operation.DESCRIBE_CONFIGS: frozenset({Operation.DESCRIBE_CONFIGS, Operation.ALTER_CONFIGS, Operation.ALL}),
 }
-"""Maps an operation to all operations whose allow ACLs permit it. For example, an ACL that allows Read also allows
-Describe.
+"""Maps an operation to all operations that imply it in an allow ACL.
 
-Deny ACLs have no such implications.
+For example, an ACL that allows Read also allows Describe. Deny ACLs have no such implications.
 """
 
 PrincipalAndHost = tuple[str, str]
@@ -44,10 +43,10 @@ choose between scanning a principal's ACLs and looking up each name in a request
 
 
 class Patterns:
-    """A set of literal resource names and prefixes, which tests a name in under a microsecond. It is used to authorize
-    many names at once.
+    """A set of literal resource names and prefixes. Testing a name against the set takes under a microsecond, so the
+    set is used to authorize many names at once.
 
-    The decisions are the same as those of `AclStore.verdict`, but do not say which ACL decided.
+    The decisions are the same as those of `AclStore.verdict`, but do not identify the deciding ACL.
     """
 
     __slots__ = ("_names", "_prefixes", "matches_all")
@@ -66,7 +65,7 @@ class Patterns:
         return bool(self._names or self._prefixes)
 
     def others(self, names: Set[str]) -> Set[str]:
-        """Returns the names that do not match."""
+        """Returns those of `names` that match none of the literal names and prefixes in this set."""
         if self.matches_all:
             return frozenset()
         left, prefixes = names - self._names, self._prefixes
@@ -87,7 +86,7 @@ def patterns_of(acls: Iterable[Acl], operations: Iterable[int], permission: int)
 
 class AclDecision(NamedTuple):
     acl: Acl | None
-    """The deciding ACL, if any."""
+    """The ACL that allowed or denied the operation. None if no ACL matched."""
     has_acls: bool
     """Whether the resource has any ACLs, even for other principals."""
 
@@ -123,7 +122,9 @@ class _ResourceAcls:
         return self.prefixed if acl.pattern_type == PatternType.PREFIXED else self.literal
 
     def rules_for(self, name: str) -> Iterator[Rules]:
-        """Yields the rules that match a name: the longest pattern first, and the wildcard last."""
+        """Yields the ACLs of each resource pattern that matches `name`: the longest pattern first, and the wildcard
+        last.
+        """
         if (rules := self.literal.get(name)) is not None:
             yield rules
         if self.prefixed:
@@ -141,8 +142,10 @@ class AclStore:
         self._count = 0
         self._networks = Networks()
         self._own: set[int] | None = None
-        """For copy-on-write: the `id()` of each inner dictionary that this store has already copied, and so may change
-        in place. None if this store shares no dictionaries with another.
+        """The `id()` of each inner dictionary that this copy-on-write store has already copied, and so may change in
+        place.
+
+        None if this store shares no dictionaries with another store.
         """
 
     def copy(self) -> AclStore:
@@ -158,12 +161,15 @@ class AclStore:
         return copied
 
     def settle(self) -> None:
-        """Ends copy-on-write for this copy. Call it once the original store is no longer used."""
+        """Lets this copy-on-write copy change its dictionaries in place from now on. Call this method once the original
+        store is no longer used.
+        """
         self._own = None
 
     def _to_change(self, mappings: dict[str, dict[K, V]], name: str) -> dict[K, V]:
-        """Returns `mappings[name]` so that it can be changed. It is created if missing, and copied first if another
-        store shares it.
+        """Returns `mappings[name]` as a dictionary that the caller may change.
+
+        A missing dictionary is created. A dictionary that is shared with another store is copied first.
         """
         mapping = mappings.get(name)
         if mapping is None:
@@ -194,7 +200,7 @@ class AclStore:
         self._networks.count(acl.host, 1)
 
     def remove(self, acl: Acl) -> None:
-        """Removes an ACL. An equal ACL that was added under another id stays."""
+        """Removes an ACL. If an equal ACL was added under a different id, that one stays in the store."""
         kind = self._kinds[acl.resource_type]
         names = kind.names(acl)
         rules = self._to_change(names, acl.resource_name)
@@ -219,7 +225,9 @@ class AclStore:
             kind.count_length(acl.resource_name, -1)
 
     def _hosts(self, address: str) -> tuple[str, ...]:
-        """Returns the ACL host values that match an address."""
+        """Returns all values of an ACL's host field that match a client's IP address: the address itself, `*`, and the
+        CIDR ranges that contain the address.
+        """
         return address, WILDCARD, *self._networks.with_address(address)
 
     def verdict(self, principal: str, host: str, operation: Operation, resource_type: int, name: str) -> AclDecision:
@@ -259,8 +267,8 @@ class AclStore:
         *,
         default: bool,
     ) -> Set[str] | None:
-        """Returns those of the resource `names` for which the operation is denied. `default` is True if resources
-        without ACLs are allowed.
+        """Returns those of the resource `names` for which the operation is denied. `default` says whether access is
+        allowed to a resource that has no ACLs.
 
         Returns None if the principal has so many ACLs that this bulk check would save no time. The caller must then
         check each name itself.
@@ -283,8 +291,9 @@ class AclStore:
         return refused
 
     def allows_all(self, principal: str, host: str, operation: Operation, resource_type: int) -> bool:
-        """Whether the operation is allowed on every resource of the type: a wildcard ACL allows it, and no ACL denies
-        it for any name.
+        """Whether the operation is allowed on every resource of the type.
+
+        That requires a wildcard ACL that allows the operation, and no ACL that denies it for any resource name.
         """
         kind, hosts = self._kinds.get(resource_type, _ResourceAcls()), self._hosts(host)
         acls = [acl for each in (principal, EVERYONE) for acl in kind.by_principal.get(each, ()) if acl.host in hosts]
@@ -292,9 +301,9 @@ class AclStore:
         return allowed.matches_all and not patterns_of(acls, (operation, Operation.ALL), Permission.DENY)
 
     def allows_some(self, principal: str, host: str, operation: Operation, resource_type: int) -> bool:
-        """Whether ACLs allow the operation on at least one possible name.
+        """Whether ACLs allow the operation on at least one resource of the type, whether or not that resource exists.
 
-        Only ACLs for this exact operation or for All count.
+        Only the ACLs for this exact operation, or for the operation All, are considered.
         """
         kind = self._kinds.get(resource_type)
         if kind is None:

@@ -3,7 +3,7 @@
     principal=User:alice address=10.0.0.7 client_id=deploy action=delete-topic topic=orders topic_id=...
 
 The node that makes a change logs it: the active controller for metadata (`broker/controller/audited_changes.py`), and
-the coordinator or the partition's leader for the rest. Apache Kafka has no such log.
+the coordinator or the partition's leader for all other changes. Apache Kafka has no such log.
 """
 
 from __future__ import annotations
@@ -38,7 +38,9 @@ def change(action: str, *more: tuple[str, object], **fields: object) -> Change:
 
 
 def log_changes(origin: Origin, changes: Iterable[Change]) -> None:
-    """Writes an audit line for each change. A long list is continued in later loop iterations."""
+    """Writes an audit line for each change. A long list of changes is spread over several iterations of the event
+    loop.
+    """
     if logger.isEnabledFor(logging.INFO):
         principal = OWN_PRINCIPAL if origin.is_own else origin.principal
         sender = format_fields(
@@ -75,7 +77,7 @@ class RecordDeletionLog:
     """Writes the audit lines for DeleteRecords at a limited rate, because Kafka Streams sends that request constantly.
 
     For each combination of principal, address and topic, the first deletion is logged at once. Further deletions are
-    summarized in one line at the end of the interval.
+    summarized in one line at the end of a fixed interval.
     """
 
     def __init__(self) -> None:
@@ -98,7 +100,7 @@ class RecordDeletionLog:
         self._begin_interval(key, origin)
 
     def flush(self) -> None:
-        """Logs everything that is held back, before the node stops."""
+        """Logs all record deletions that are still waiting for their summary line. Called before the node stops."""
         for key in list(self._held):
             self._end_interval(key, is_last=True)
 

@@ -1,7 +1,8 @@
 """The authorizer: ACLs, super users, and the default for resources without ACLs.
 
-`authorizer.class.name` enables it; without it, everything is allowed and nothing is checked. It receives the ACLs as a
-metadata publisher. Decisions go to `kafka.authorizer.logger` in Kafka's format: denials at INFO, grants at DEBUG.
+The setting `authorizer.class.name` enables the authorizer. Without that setting, everything is allowed and nothing is
+checked. The authorizer is a metadata publisher, which is how it receives the ACLs. Decisions go to
+`kafka.authorizer.logger` in Kafka's format: denials at INFO, grants at DEBUG.
 
 Counterpart: StandardAuthorizer, AclPublisher (KIP-801), AuthHelper.
 """
@@ -33,9 +34,13 @@ audit_logger = logging.getLogger("kafka.authorizer.logger")
 
 GRANTED_MAX: Final = 10_000
 FEW: Final = 50
-"""The most resource names that are authorized one by one. More are checked in bulk."""
+"""The maximum number of resource names in a request that are authorized one by one. Longer lists are authorized in
+bulk.
+"""
 LINES_AT_ONCE: Final = 100
-"""Denials logged per loop iteration. A request may have tens of thousands of topics."""
+"""How many denials are logged in one iteration of the event loop. The limit is needed because one request may name tens
+of thousands of topics.
+"""
 UNLOGGED_MAX: Final = 50_000
 """The maximum number of denials waiting to be logged."""
 
@@ -53,19 +58,23 @@ class Authorizer:
         self, super_users: Iterable[str], on_denied: DenialListener | None, *, allows_without_acl: bool = False
     ) -> None:
         """Creates an authorizer without ACLs. `on_denied` is called for each denied resource that a request names.
-        `allows_without_acl` is the decision for resources without ACLs.
+        `allows_without_acl` says whether access is allowed to a resource that has no ACLs.
         """
         self._super_users = frozenset(super_users)
         self._allows_without_acl = allows_without_acl
         self._acls = AclStore()
         self._is_loaded = False
         self._granted: set[tuple[str, str, int, int, str]] = set()
-        """A cache of recent grants, because clients repeat the same requests."""
+        """A cache of the authorization checks that recently succeeded. It pays off because clients repeat the same
+        requests.
+        """
         self.allowed = self.denied = 0
         self._writing: set[asyncio.Task[None]] = set()
         self._unwritten = 0
         self.generation = 0
-        """Increases with every ACL change, which invalidates earlier decisions."""
+        """A counter that increases with every ACL change. Authorization decisions from before a change are no longer
+        valid.
+        """
         self._on_denied = on_denied
 
     def authorize(
@@ -78,7 +87,7 @@ class Authorizer:
         log: bool = True,
         references: int = 1,
     ) -> bool:
-        """Whether the sender may perform the operation on the resource.
+        """Whether the request's sender (`origin`) may perform the operation on the resource.
 
         `references` is the number of times that the request names the resource, and only appears in the log. Pass
         `log=False` if the request does not name the resource at all. A denial is then not logged.
@@ -120,8 +129,9 @@ class Authorizer:
         """Whether the operation is allowed on all the named resources. This check is for the fast paths, and neither
         logs nor updates the metrics.
 
-        A caller that serves the request on this basis must call `relied_on` to update the metrics. While debug logging
-        is on, the result is always False. The request then takes the general path, which logs the grant.
+        If the caller serves the request because of this result, it must call `relied_on` to update the metrics. While
+        debug logging is on, the result is always False. The request then takes the general path, which logs that access
+        was allowed.
         """
         if audit_logger.isEnabledFor(logging.DEBUG):
             return False
@@ -147,7 +157,7 @@ class Authorizer:
     def refused(
         self, origin: Origin, operation: Operation, resource: ResourceType, names: Iterable[str], *, log: bool = True
     ) -> frozenset[str]:
-        """Returns the names for which the sender is not authorized."""
+        """Returns those of the resource `names` on which the request's sender may not perform the operation."""
         names = list(names)
         if len(names) <= FEW and not audit_logger.isEnabledFor(logging.DEBUG):
             # The fast path: a client repeats the same few names in each of its commits and metadata requests.
@@ -180,20 +190,26 @@ class Authorizer:
         )
 
     def allows_some(self, origin: Origin, operation: Operation, resource: ResourceType) -> bool:
-        """Whether the sender is authorized for at least one possible resource of the type."""
+        """Whether the request's sender may perform the operation on at least one resource of the type, whether or not
+        that resource exists.
+        """
         return self.authorize(origin, operation, resource, ANY_NAME, log=False, references=0) or self._acls.allows_some(
             origin.principal, java_address(origin.client_host), operation, resource
         )
 
     def allows_all(self, origin: Origin, operation: Operation, resource: ResourceType) -> bool:
-        """Whether the sender is authorized for every possible resource of the type. Nothing is logged or counted."""
+        """Whether the request's sender may perform the operation on all present and future resources of the type. The
+        check is not logged, and not counted in the metrics.
+        """
         if origin.is_own or origin.principal in self._super_users:
             return True
         self._check_loaded()
         return self._acls.allows_all(origin.principal, java_address(origin.client_host), operation, resource)
 
     def operations(self, origin: Origin, resource: ResourceType, name: str) -> int:
-        """Returns the sender's authorized operations on a resource: bit n stands for operation n."""
+        """Returns the operations that the request's sender may perform on a resource, as a bit field. Bit n stands for
+        the operation with the number n.
+        """
         if origin.is_own or origin.principal in self._super_users:
             return ALL_OPERATIONS[resource]
         return sum(
@@ -205,12 +221,16 @@ class Authorizer:
     def explain(
         self, principal: str, client_host: str, operation: Operation, resource: ResourceType, name: str
     ) -> tuple[bool, Acl | None]:
-        """Returns whether the ACLs allow the operation, and the deciding ACL. Nothing is logged or counted."""
+        """Returns whether the ACLs allow the operation, and the deciding ACL. The check is not logged, and not counted
+        in the metrics.
+        """
         verdict = self._acls.verdict(principal, java_address(client_host), operation, resource, name)
         return self._is_allowed(verdict), verdict.acl
 
     def allows_producer_id(self, principal: str, client_host: str) -> bool:
-        """Whether InitProducerId is allowed without a transactional id. Nothing is logged or counted."""
+        """Whether the principal may send InitProducerId without a transactional id. The check is not logged, and not
+        counted in the metrics.
+        """
         return (
             self.explain(principal, client_host, Operation.IDEMPOTENT_WRITE, ResourceType.CLUSTER, CLUSTER_NAME)[0]
             or self.explain(principal, client_host, Operation.WRITE, ResourceType.TOPIC, ANY_NAME)[0]
@@ -224,7 +244,9 @@ class Authorizer:
     def _refused_in_bulk(
         self, origin: Origin, operation: Operation, resource: ResourceType, names: Set[str]
     ) -> Set[str] | None:
-        """A faster `refused` for many names. Returns None if it would not be faster."""
+        """Returns the same result as the method `refused`, but is faster for many names. Returns None if checking the
+        names one by one would be as fast.
+        """
         if origin.is_own or origin.principal in self._super_users:
             return frozenset()
         self._check_loaded()
@@ -234,7 +256,8 @@ class Authorizer:
     def _log_denials(
         self, origin: Origin, operation: Operation, resource: ResourceType, refused: Mapping[str, int]
     ) -> None:
-        """Logs many denials, a few per event loop iteration. If too many pile up, only their number is logged.
+        """Logs many denials, a few per event loop iteration. If too many denials are already waiting to be logged, only
+        the number of the new denials is logged.
 
         `refused` maps each resource name to the number of times that the request names it.
         """
@@ -295,10 +318,10 @@ class Authorizer:
         return None
 
     async def _change_copy(self, changes: Mapping[Uuid, Acl | None], known: Mapping[Uuid, Acl]) -> None:
-        """Applies many ACL changes to a copy of the store, and then swaps the copy in. No request is thus authorized
-        against a mix of old and new ACLs.
+        """Applies many ACL changes to a copy of the ACL store, and then replaces the store with the copy. So no request
+        is authorized against a mix of old and new ACLs.
 
-        `changes` maps each ACL id to its new ACL, or to None if it was deleted. `known` has the ACLs before the
+        `changes` maps each ACL id to its new ACL, or to None if the ACL was deleted. `known` has the ACLs before the
         changes.
         """
         acls = self._acls.copy()
@@ -356,7 +379,7 @@ def _format_acl(acl: Acl) -> str:
 
 
 def _name(kind: type[IntEnum], number: int) -> str:
-    """Returns Kafka's name for an enum value. Records of later releases may contain unknown values."""
+    """Returns Kafka's name for an enum value. Metadata records from later releases may contain unknown values."""
     return next((each.name for each in kind if each == number), "UNKNOWN")
 
 

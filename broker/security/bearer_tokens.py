@@ -48,12 +48,16 @@ ANY_AUDIENCE: Final = "sasl.oauthbearer.allow.unverified.audience"
 ANY_ISSUER: Final = "sasl.oauthbearer.allow.unverified.issuer"
 
 FILE_S: Final = 1.0
-"""How long the keys of a file are cached. This is short, so that a removed key stops working quickly."""
+"""How long the signing keys for tokens are cached if they come from a local file. The time is short, so that a key
+stops working soon after it is removed from the file.
+"""
 _NO_KEYS: Final = "the keys of bearer tokens cannot be read"
 
 
 def validator(sasl: SaslProperties, context: LoginContext) -> Validate:
-    """Returns a listener's token validator. Raises CredentialsError."""
+    """Returns the function with which a listener validates OAUTHBEARER tokens. Raises CredentialsError if the
+    listener's settings are unusable.
+    """
     handler = sasl.text(OAUTHBEARER, HANDLER)
     if handler is not None and handler != _UNSIGNED and handler not in _SIGNED:
         raise CredentialsError(f"{HANDLER} for OAUTHBEARER: Java classes are not loaded ({handler})")
@@ -103,8 +107,8 @@ class SignedTokens:
     def _warn_of_what_is_missing(self, sasl: SaslProperties) -> None:
         """Warns if no expected audience or issuer is configured.
 
-        Apache Kafka 4.4 refuses to start in that case. This only warns, because earlier releases of Kafka and Barnabas
-        accepted such a configuration.
+        Apache Kafka 4.4 refuses to start in that case. Barnabas only warns, because earlier releases of Kafka and
+        Barnabas accepted such a configuration.
         """
         if not self._audience and not self._takes_any_audience:
             logger.warning(
@@ -124,7 +128,9 @@ class SignedTokens:
             )
 
     def __call__(self, token: str) -> Identity:
-        """Returns the token's identity. Raises InvalidTokenError or AuthenticationPendingError."""
+        """Validates a signed token, and returns the user that it identifies. Raises InvalidTokenError, or
+        AuthenticationPendingError if the token cannot be checked yet.
+        """
         jwt = self._jwt
         outdated = self.keys.outdated()
         if outdated is not None:
@@ -198,7 +204,7 @@ class UnsignedTokens:
         self._skew_ms = int(skew)
 
     def __call__(self, token: str) -> Identity:
-        """Returns the token's identity. Raises InvalidTokenError."""
+        """Validates an unsigned token, and returns the user that it identifies. Raises InvalidTokenError."""
         claims = _unsigned_claims(token)
         name = _name(claims, self._name_claim)
         now_ms, expires, issued = self._wall_ms(), claims.get("exp"), claims.get("iat")

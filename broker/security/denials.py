@@ -1,7 +1,7 @@
-"""Decides which denials can keep an application from working. Pure.
+"""Decides which authorization denials can keep an application from working. This module does no I/O.
 
 Clients and tools are routinely denied things that they can do without, such as describing the cluster or other users'
-groups. So only denials of the requests for producing and consuming count.
+groups. So a denial counts only if the request is needed for producing or consuming.
 """
 
 from __future__ import annotations
@@ -50,8 +50,8 @@ _RESERVED: Final = {
     (ResourceType.GROUP, REGISTRY_GROUP_ID),
     *((ResourceType.TOPIC, each) for each in (*INTERNAL_TOPICS, REPLAYS_TOPIC)),
 }
-"""The internal resources whose denials are ignored, because nobody should be advised to grant access to them. The
-schema registry reports its own denials.
+"""The internal resources for which authorization denials are ignored, because nobody should be advised to grant access
+to them. The schema registry reports its own denials.
 """
 
 
@@ -64,9 +64,9 @@ def is_relevant(api_key: int, operation: Operation, resource: ResourceType, name
 
 
 def is_optional(api_key: int, operation: Operation) -> bool:
-    """Whether most clients keep working after this denial.
+    """Whether most clients keep working after they are denied this operation in this API.
 
     That is so for reading a topic's configuration and for auto-creating a topic, although some frameworks depend on
-    these.
+    these operations.
     """
     return operation is Operation.DESCRIBE_CONFIGS or (api_key == apis.METADATA and operation is Operation.CREATE)

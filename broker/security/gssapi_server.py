@@ -1,7 +1,7 @@
 """The GSSAPI server: authenticates a client by its Kerberos ticket.
 
-After the tickets, both sides negotiate a security layer; this server offers none, because TLS provides it. The service
-key is in the keytab that the login module names. Counterpart: Java's GssKrb5Server, and
+After the ticket exchange, both sides negotiate a security layer. This server offers none, because TLS protects the
+connection. The service key is in the keytab that the login module names. Counterpart: Java's GssKrb5Server, and
 SaslServerAuthenticator.createSaslKerberosServer (RFC 4752).
 """
 
@@ -30,7 +30,7 @@ _PRINCIPAL: Final = re.compile(r"([^/@]*)(?:/([^/@]*))?@([^/@]*)")
 
 
 class NoMatchingRuleError(Exception):
-    """No rule maps the principal to a user name."""
+    """Raised when no rule in `sasl.kerberos.principal.to.local.rules` maps a Kerberos principal to a user name."""
 
 
 class _Rule(NamedTuple):
@@ -104,7 +104,9 @@ def _apply_rule(rule: _Rule, parts: Sequence[str]) -> str | None:
 
 
 def gssapi_servers(sasl: SaslProperties) -> Callable[[], GssapiServer]:
-    """Loads the service's key from the keytab, and returns a factory of GSSAPI exchanges. Raises CredentialsError."""
+    """Loads the Kerberos service key from the keytab. Returns a function that creates the server side of one GSSAPI
+    login. Raises CredentialsError.
+    """
     gssapi = library()
     options = sasl.module(GSSAPI).options
     principal, keytab = options.get("principal", ""), keytab_of(options)

@@ -1,4 +1,8 @@
-"""The users of `barnabas.initial.scram.users`: their records for a new cluster, and a check for an existing one."""
+"""The SCRAM users in the setting `barnabas.initial.scram.users`.
+
+For a new cluster, this module builds the users' metadata records. For an existing cluster, it checks that the passwords
+still match.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +22,10 @@ logger = logging.getLogger(__name__)
 
 
 def credential_records(passwords: Mapping[str, str], random: Random) -> Iterator[UserScramCredentialRecord]:
-    """Yields a record for each user and mechanism. The listeners decide which mechanisms are usable."""
+    """Yields a SCRAM credential record for each user and each SCRAM mechanism.
+
+    Records are written for all mechanisms, because each listener's settings decide which mechanisms clients can use.
+    """
     for name, password in passwords.items():
         for mechanism in MECHANISMS.values():
             salt = as_text(random.uuid()).encode()
@@ -28,9 +35,9 @@ def credential_records(passwords: Mapping[str, str], random: Random) -> Iterator
 
 def warn_of_other_passwords(config: NodeConfig, image: MetadataImage) -> None:
     """Warns if the cluster's SCRAM passwords differ from those in `barnabas.initial.scram.users`. Otherwise an operator
-    who changes a password in the settings would believe that the old one is revoked.
+    who changes a password in the settings would believe that the old password is revoked.
 
-    It hashes each password, so call it off the event loop.
+    This function hashes each password, so call it off the event loop.
     """
     users = initial_scram_users(config)
     count = sum(not _has_password(image, name, password) for name, password in users.items())

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from credentials.stores import Properties, ReadFile
 
 UNAUTHENTICATED_BYTES_MAX: Final = 512 * 1024
-"""The maximum request size before authentication."""
+"""The maximum size of a request that a client sends before it has authenticated."""
 
 
 class SaslConfig(Protocol):
@@ -31,7 +31,7 @@ class SaslConfig(Protocol):
     def mechanisms(self) -> tuple[str, ...]: ...
 
     def login(self, before: Session | None) -> Login | None:
-        """Returns the state of a new authentication.
+        """Returns the state machine for a new SASL login on one connection.
 
         For a re-authentication, `before` is the current session. Returns None if the re-authentication comes too soon
         after the previous one.
@@ -51,7 +51,7 @@ class ListenerSecurity:
         """Sets up a listener's security, and loads its keys and certificates. Raises CredentialsError.
 
         `protocol` is the security protocol; if it uses SASL, `sasl` is required. `now_ms` returns the current time,
-        which is used to choose among several keys in a key store. It defaults to the system clock.
+        which is used to choose among several keys in a key store. `now_ms` defaults to the system clock.
         """
         self.protocol = protocol
         self._sasl = sasl
@@ -63,8 +63,11 @@ class ListenerSecurity:
         self._tls_state = self.prepared(properties or {})
 
     def prepared(self, properties: Properties) -> TlsState | None:
-        """Loads a new TLS state to pass to `adopt`; None on a listener without TLS. Reads files, and may run on any
-        thread. Raises CredentialsError.
+        """Loads the listener's keys and certificates from `properties`, but does not use them yet. Pass the result to
+        `adopt` to switch to them.
+
+        Returns None on a listener without TLS. This method reads files, and may run on any thread. Raises
+        CredentialsError.
         """
         if not self.is_over_tls:
             return None
@@ -74,14 +77,14 @@ class ListenerSecurity:
 
     @property
     def tls_state(self) -> TlsState | None:
-        """The current TLS state; None on a plaintext listener."""
+        """The listener's current keys, certificates and principal mapping rules. None on a listener without TLS."""
         return self._tls_state
 
     def check(self, tls_state: TlsState | None, *, is_between_brokers: bool) -> None:
-        """Raises CredentialsError if an open listener cannot switch to the new TLS state.
+        """Raises CredentialsError if an open listener cannot switch to the new keys and certificates in `tls_state`.
 
         `is_between_brokers` adds a check for the inter-broker listener: a broker with the old TLS state and a broker
-        with the new one must accept each other's certificates.
+        with the new state must accept each other's certificates.
         """
         if tls_state is None or self._tls_state is None:
             return
@@ -92,7 +95,9 @@ class ListenerSecurity:
             check_inter_broker(self._tls_state, tls_state)
 
     def adopt(self, tls_state: TlsState | None) -> None:
-        """Switches to a new TLS state. Open connections keep the old one."""
+        """Makes new connections use the keys and certificates in `tls_state`. Open connections keep the old TLS
+        state.
+        """
         self._tls_state = tls_state
 
     def tls(self) -> ssl.SSLContext | None:
@@ -100,7 +105,9 @@ class ListenerSecurity:
         return None if self._tls_state is None else self._tls_state.context
 
     def principal_of_certificate(self, transport: asyncio.BaseTransport) -> str:
-        """Returns the principal of a client certificate. Raises MappingError if no rule matches."""
+        """Returns the principal for the client's certificate. Raises MappingError if no rule in
+        `ssl.principal.mapping.rules` matches.
+        """
         speaker = transport.get_extra_info("ssl_object")
         certificate = None if speaker is None else speaker.getpeercert(binary_form=True)
         if certificate is None or self._tls_state is None:
@@ -112,7 +119,7 @@ class ListenerSecurity:
 
     @property
     def requires_authentication(self) -> bool:
-        """Whether a client must complete TLS or SASL before it is served."""
+        """Whether a client must complete TLS or SASL before the broker handles its requests."""
         return self.protocol != PLAINTEXT
 
     @property
@@ -121,9 +128,9 @@ class ListenerSecurity:
         return () if self._sasl is None else self._sasl.mechanisms
 
     def authentication(self, before: Session | None = None) -> Login | None:
-        """Returns the state of a new SASL authentication; None on a listener without SASL.
+        """Returns the state machine for a new SASL login on one connection. Returns None on a listener without SASL.
 
-        `before` is the session to re-authenticate.
+        For a re-authentication, `before` is the connection's current session.
         """
         return None if self._sasl is None else self._sasl.login(before)
 

@@ -2,9 +2,9 @@
 
     SaslHandshake (mechanism) -> SaslAuthenticate, as often as the mechanism needs it -> a session
 
-After a version 0 handshake, raw tokens replace SaslAuthenticate. A client may re-authenticate on the same connection
-with the same mechanism and principal, and must do so if sessions expire. Counterpart: SaslServerAuthenticator (KIP-43,
-KIP-152, KIP-368).
+After a version 0 handshake, the client sends raw SASL tokens instead of SaslAuthenticate requests. A client may
+re-authenticate on the same connection with the same mechanism and principal, and must do so if sessions expire.
+Counterpart: SaslServerAuthenticator (KIP-43, KIP-152, KIP-368).
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ RENEWAL_PAUSE_S: Final = 1.0
 
 
 class Session(NamedTuple):
-    """An authenticated session. Times are monotonic."""
+    """An authenticated session. Its times are from the monotonic clock."""
 
     mechanism: str
     principal: str
@@ -53,7 +53,7 @@ class Mechanisms(Protocol):
         ...
 
     def max_session_ms(self, mechanism: str) -> int:
-        """Returns the maximum session lifetime; 0 means unlimited."""
+        """Returns the maximum lifetime of a session that logs in with this SASL mechanism; 0 means unlimited."""
         ...
 
 
@@ -62,7 +62,7 @@ class SaslResponse(NamedTuple):
     session: Session | None = None
     """The authenticated session; None while the exchange continues."""
     lifetime_ms: int = 0
-    """The session lifetime for the response; 0 means unlimited."""
+    """The session lifetime to report in the SaslAuthenticate response. 0 means unlimited."""
 
 
 class LoginFailedError(Exception):
@@ -75,7 +75,7 @@ class LoginFailedError(Exception):
 
 class Login:
     refused_mechanism = ""
-    """The SASL mechanism that the client asked for, if it is not enabled on this listener. Otherwise empty."""
+    """The SASL mechanism that the client asked for, if this listener does not offer that mechanism. Otherwise empty."""
 
     def __init__(
         self,
@@ -92,7 +92,9 @@ class Login:
         self._mechanism: str | None = None
         self._server: SaslServer | None = None
         self.takes_tokens = False
-        """Whether the next frame is a raw token instead of a request."""
+        """Whether the client's next frame is a raw SASL token instead of a Kafka request. That is so after a
+        SaslHandshake of version 0.
+        """
 
     @property
     def has_handshake(self) -> bool:
@@ -107,7 +109,7 @@ class Login:
         """Why the client's OAUTHBEARER token was rejected, or None.
 
         Some clients, such as aiokafka, ignore the error response and send an ordinary request. The broker then closes
-        the connection, and gives this as the reason.
+        the connection, and gives this text as the reason.
         """
         refused = self._server.refused if isinstance(self._server, BearerServer) else None
         return None if refused is None else str(refused)
@@ -123,7 +125,9 @@ class Login:
         return server.refused_user if isinstance(server, PlainServer) else None
 
     def handshake(self, mechanism: str, version: int) -> ErrorCode:
-        """Selects the client's mechanism."""
+        """Handles a SaslHandshake request, in which the client chooses its SASL mechanism. Returns the response's error
+        code.
+        """
         if self._mechanism is not None:
             return ErrorCode.ILLEGAL_SASL_STATE
         if mechanism not in self._config.mechanisms:
@@ -136,8 +140,11 @@ class Login:
         return ErrorCode.NONE
 
     def authenticate(self, token: bytes) -> SaslResponse:
-        """Processes the client's next token. Raises LoginFailedError, or AuthenticationPendingError to retry the token
-        later."""
+        """Processes the client's next SASL token.
+
+        Raises LoginFailedError if the login fails. Raises AuthenticationPendingError if the caller should try the same
+        token again later.
+        """
         mechanism, server, before = self._mechanism, self._server, self.before
         assert mechanism is not None
         if server is None:

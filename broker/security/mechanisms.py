@@ -22,8 +22,9 @@ from protocol.sasl.scram import ClientFirst, ScramMechanism
 class CredentialsRejectedError(Exception):
     """The client's credentials are wrong.
 
-    `client_message` is sent to the client; with None it learns only that its credentials are invalid. The exception's
-    own text is for the log. Neither contains a secret."""
+    `client_message` is sent to the client. If it is None, the client learns only that its credentials are invalid. The
+    exception's own text is for the log. Neither text contains a secret.
+    """
 
     def __init__(self, reason: str, client_message: str | None = None) -> None:
         super().__init__(reason)
@@ -33,8 +34,9 @@ class CredentialsRejectedError(Exception):
 class AuthenticationPendingError(Exception):
     """The credentials cannot be checked yet.
 
-    The caller may await `ready`, and then retry the check once. If `ready` is None, it closes the connection instead,
-    so that the client reconnects. It must not report an authentication failure, which many clients treat as fatal.
+    The caller may await `ready`, and then retry the check once. If `ready` is None, the caller closes the connection
+    instead, so that the client reconnects. The caller must not report an authentication failure, which many clients
+    treat as fatal.
     """
 
     def __init__(self, reason: str, ready: Awaitable[object] | None) -> None:
@@ -54,8 +56,10 @@ class SaslServer(Protocol):
     identity: Identity | None
 
     def evaluate(self, response: bytes) -> bytes:
-        """Returns the server's next message. Raises CredentialsRejectedError, or AuthenticationPendingError to retry
-        later."""
+        """Processes the client's SASL message `response`, and returns the server's next message.
+
+        Raises CredentialsRejectedError, or AuthenticationPendingError if the caller should try again later.
+        """
         ...
 
 
@@ -101,8 +105,8 @@ def as_java_reads(text: str) -> str:
     ISO-8859-1, so "é" becomes "Ã©".
 
     Java clients log in with this garbled form, and other clients with the original. Accepting both is safe, because
-    either can be computed from the other. The principal keeps the form that the client sent, so that it matches ACLs
-    created with Kafka.
+    either can be computed from the other. The principal keeps the form that the client sent, so that the principal
+    matches ACLs created with Kafka.
     """
     return _bytes(text).decode("latin-1")
 
@@ -123,8 +127,8 @@ def _bytes(text: str) -> bytes:
 class ScramSecret(NamedTuple):
     """The stored credential of a user or a delegation token.
 
-    For an unknown name, `identity` is None and the credential is a decoy. The exchange then fails only at its end,
-    which hides whether the name exists.
+    For an unknown name, `identity` is None and the credential is a made-up one. The SCRAM exchange then fails only at
+    its end, which hides whether the name exists.
     """
 
     identity: Identity | None
@@ -229,8 +233,8 @@ class InvalidTokenError(Exception):
 
 class BearerServer:
     def __init__(self, validate: Callable[[str], Identity]) -> None:
-        """Starts an OAUTHBEARER exchange. `validate` returns a token's identity, or raises InvalidTokenError or
-        AuthenticationPendingError.
+        """Starts an OAUTHBEARER exchange. `validate` returns the user that a token identifies, or raises
+        InvalidTokenError or AuthenticationPendingError.
         """
         self._validate = validate
         self.refused: CredentialsRejectedError | None = None

@@ -12,7 +12,7 @@ from protocol.java_address import parse_network
 
 
 class Networks:
-    """The CIDR ranges that ACLs use as their host, with the number of ACLs for each."""
+    """The CIDR ranges that ACLs use as their host, each with the number of ACLs that use it."""
 
     __slots__ = ("_counts",)
 
@@ -30,7 +30,7 @@ class Networks:
                 del self._counts[host]
 
     def with_address(self, address: str) -> tuple[str, ...]:
-        """Returns the networks that an address belongs to."""
+        """Returns the CIDR ranges that are used in ACLs and contain this IP address."""
         return tuple(each for each in self._counts if _has(each, address)) if self._counts else ()
 
 

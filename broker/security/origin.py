@@ -1,7 +1,7 @@
 """The identity of a request's sender, which the authorizer checks.
 
-An `Origin` accompanies each controller request from its listener to `ControllerRequests`: directly, in an envelope, or
-from the broker in the same process.
+Each controller request carries an `Origin` from its listener to `ControllerRequests`. That holds whether the request
+arrives directly, inside an Envelope request, or from the broker in the same process.
 """
 
 from __future__ import annotations
@@ -16,16 +16,18 @@ class Origin(NamedTuple):
     client_host: str
     """The client's IP address, without the leading slash that Kafka's messages show."""
     listener_name: str
-    """The listener on which the request arrived. A forwarded request gets the listener of its envelope, as in Kafka.
-    Empty for a node's requests to the controller in its own process.
+    """The listener on which the request arrived. For a forwarded request, this is the listener on which the Envelope
+    request arrived, as in Kafka. Empty for a node's requests to the controller in its own process.
     """
     api_key: int = -1
     is_by_token: bool = False
-    """Whether the client authenticated with a delegation token. Envelopes carry this flag."""
+    """Whether the client authenticated with a delegation token. A forwarded request keeps this flag in its Envelope
+    request.
+    """
 
     @property
     def is_own(self) -> bool:
-        """Whether the request comes from this process itself, which an empty listener name indicates."""
+        """Whether the request comes from this process itself. Such a request has an empty listener name."""
         return not self.listener_name
 
     @property
@@ -34,5 +36,7 @@ class Origin(NamedTuple):
 
 
 def quota_client(principal: str, client_id: str | None) -> tuple[str, str]:
-    """Returns the user name and client id, for quotas. A null client id counts as empty."""
+    """Returns the (user name, client id) pair by which a request's quotas are looked up. A null client id counts as
+    empty.
+    """
     return principal.partition(":")[2], client_id or ""

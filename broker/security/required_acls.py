@@ -1,12 +1,12 @@
 """The ACLs that an API requires: the types for the table in `broker.api.api`, and the request-level check.
 
 The ACLs in `RequiredAcls.whole` are checked in order before the handler runs, and one denial fails the whole request.
-`RequiredAcls.each` lists the ACLs that the handler itself checks for each topic, group or other item. A denial there
-fails only that item. A test verifies that handlers check nothing else.
+`RequiredAcls.each` lists the ACLs that the handler itself checks for each topic, group or other item. A denial by one
+of these ACLs fails only that item. A test verifies that handlers check nothing else.
 
 Brokers themselves need `cluster-action` for requests to each other, and `create` for the internal topics. They need
-`describe` to look up offsets, both for a replica that is behind the leader's log start and for computing the lag of
-groups.
+`describe` to look up offsets. A broker does that when its replica is behind the leader's log start, and when it
+computes the lag of groups.
 
 Counterpart: AuthHelper.authorizeClusterOperation, AclEntry.authorizationError.
 """
@@ -42,18 +42,20 @@ class RequiredAcl(NamedTuple):
     name.
     """
     instead: Operation | None = None
-    """An alternative operation that is also sufficient."""
+    """An alternative operation. A client that is allowed this operation does not need the main one."""
 
 
 class RequiredAcls(NamedTuple):
     whole: tuple[RequiredAcl, ...] = ()
     each: tuple[RequiredAcl, ...] = ()
     is_left_to_controller: bool = False
-    """Whether the broker forwards the request, with its principal, for the active controller to authorize."""
+    """Whether the broker leaves the authorization to the active controller. The broker then forwards the request
+    together with the client's principal.
+    """
 
 
 NOTHING: Final = RequiredAcls()
-"""No ACL is required."""
+"""The requirements of an API that needs no ACL."""
 LEFT_TO_CONTROLLER: Final = RequiredAcls(is_left_to_controller=True)
 
 

@@ -1,7 +1,7 @@
 """The SASL configuration of a listener: its mechanisms, and the source of credentials for each.
 
-PLAIN passwords are in the listener's JAAS configuration, SCRAM users in the metadata, and token issuers in
-`sasl.oauthbearer.*`. Callback handlers are recognized by name; no class is loaded.
+PLAIN passwords are in the listener's JAAS configuration. SCRAM users are in the metadata, and token issuers are in the
+`sasl.oauthbearer.*` settings. Callback handlers are recognized by their Java class names; no class is loaded.
 
 Counterpart: SaslChannelBuilder, JaasContext.loadServerContext.
 """
@@ -35,7 +35,7 @@ _PASSWORDS: Final = "user_"
 
 
 class LoginContext(NamedTuple):
-    """The node's services that authentication uses."""
+    """The parts of the node that SASL authentication needs: its clock, random source, executor and metadata image."""
 
     clock: Clock
     random: Random
@@ -44,7 +44,9 @@ class LoginContext(NamedTuple):
 
 
 class SaslListenerConfig:
-    """Implements `SaslConfig` of `listener_security.py` and `Mechanisms` of `login.py`."""
+    """The SASL configuration of one listener. It implements the protocols `SaslConfig` (`listener_security.py`) and
+    `Mechanisms` (`login.py`).
+    """
 
     def __init__(
         self, listener_name: str, properties: Mapping[str, str], read: ReadFile, context: LoginContext

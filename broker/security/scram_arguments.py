@@ -28,12 +28,12 @@ _KNOWN: Final = frozenset({"name", "password", "iterations", "salt", "saltedpass
 
 
 class ScramArgumentError(Exception):
-    """The text does not describe a user."""
+    """Raised when an `--add-scram` argument is not a valid description of a SCRAM user."""
 
 
 def credential_record(text: str, random_bytes: bytes) -> UserScramCredentialRecord:
-    """Parses one `--add-scram` argument into a credential record. `random_bytes` supplies the salt if none is given.
-    Raises ScramArgumentError.
+    """Parses one `--add-scram` argument into a credential record. `random_bytes` supplies the salt if the argument has
+    no salt. Raises ScramArgumentError.
     """
     name, equals, rest = text.strip().partition("=")
     mechanism = MECHANISMS.get(name)

@@ -1,7 +1,7 @@
 """Looks up SCRAM credentials: users from the metadata, and delegation tokens.
 
-To prevent user enumeration, an unknown name gets a decoy credential that is stable and the same on every node.
-Counterpart: ScramServerCallbackHandler, DelegationTokenManager.
+To prevent user enumeration, an unknown name gets a made-up (decoy) credential, which is the same at every attempt and
+on every node. Counterpart: ScramServerCallbackHandler, DelegationTokenManager.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from broker.security.tokens import TokenSecret, has_expired
 from protocol.sasl.scram import MIN_ITERATIONS, ScramMechanism, as_text, keys_of, salted_password
 
 TOKENS_MAX: Final = 1000
-"""The number of tokens whose keys are cached. Deriving them takes milliseconds."""
+"""The maximum number of delegation tokens whose SCRAM keys are cached. Deriving a token's keys takes milliseconds."""
 
 
 class ScramSecrets:
@@ -27,8 +27,11 @@ class ScramSecrets:
         tokens: TokenSecret | None,
         pepper: bytes,
     ) -> None:
-        """`pepper` is a random seed for the decoy credentials that unknown user names get. It is used only while the
-        cluster has no SCRAM users. Otherwise the decoys are derived from an existing user's credential.
+        """Creates the lookup of SCRAM credentials.
+
+        An unknown user name gets a made-up credential, which hides that the user does not exist. That credential is
+        derived from an existing user's credential. While the cluster has no SCRAM users, it is derived from the random
+        seed `pepper` instead.
         """
         self._image = image
         self._now_ms = now_ms

@@ -1,9 +1,9 @@
 """The public keys of a token issuer, from a periodically refreshed JSON Web Key Set (JWKS).
 
 The set is loaded off the event loop when the first token arrives. A token with an unknown key triggers a refresh and
-waits for it, because the issuer may have rotated its keys. Such refreshes are rate-limited, so that untrusted clients
-cannot make this node flood the issuer. If a refresh fails, the known keys stay valid. Counterpart: RefreshingHttpsJwks,
-JwksFileVerificationKeyResolver.
+waits for that refresh, because the issuer may have rotated its keys. Such refreshes are rate-limited, so that untrusted
+clients cannot make this node flood the issuer. If a refresh fails, the known keys stay valid. Counterpart:
+RefreshingHttpsJwks, JwksFileVerificationKeyResolver.
 """
 
 from __future__ import annotations
@@ -35,20 +35,26 @@ _TYPES: Final = {
     **dict.fromkeys(("ES256", "ES384", "ES512"), "EC"),
     "EdDSA": "OKP",
 }
-"""The key type of each algorithm. All are asymmetric, because a shared secret could also forge tokens."""
+"""The JSON Web Key type that each signature algorithm needs.
+
+All algorithms are asymmetric, because anyone who validates tokens with a shared secret could also forge them.
+"""
 
 
 class SigningKey(NamedTuple):
     type: str
     id: str | None
     algorithm: str | None
-    """The key's only algorithm; None allows every algorithm for its type."""
+    """The only signature algorithm that may be used with this key. None allows every algorithm for the key's type."""
     key: Any
-    """The public key, as PyJWT takes it."""
+    """The public key, in the form that PyJWT expects."""
 
 
 def parse_keys(data: bytes) -> list[SigningKey]:
-    """Returns the signature keys of a set, skipping other uses and unknown types (RFC 7517, 5). Raises ValueError."""
+    """Parses a JSON Web Key Set, and returns the keys that are meant for signatures. Raises ValueError.
+
+    Keys for other uses and keys of unknown types are skipped (RFC 7517, section 5).
+    """
     try:
         entries = json.loads(data)["keys"]
         return [key for entry in entries if (key := _parse_key(entry)) is not None]
@@ -71,7 +77,7 @@ def _parse_key(entry: Any) -> SigningKey | None:
 
 def matching_keys(keys: Iterable[SigningKey], header: Mapping[str, Any]) -> list[SigningKey]:
     """Returns the keys that may have signed a token with this header. Key ids are compared only if both the header and
-    the key have one.
+    the key have a key id.
     """
     algorithm, key_id = header.get("alg"), header.get("kid")
     return [
@@ -84,20 +90,24 @@ def matching_keys(keys: Iterable[SigningKey], header: Mapping[str, Any]) -> list
 
 
 class RefreshPolicy(NamedTuple):
-    """The refresh intervals, in seconds."""
+    """When to reload a token issuer's public keys. The intervals are in seconds."""
 
     interval_s: float = 3600.0
     retry_s: float = 0.1
     retry_max_s: float = 10.0
     is_awaited: bool = False
-    """Whether tokens wait for a due refresh instead of using stale keys. This suits files, which load quickly."""
+    """Whether a login waits for the issuer's keys to be reloaded once they are stale, instead of using the stale keys.
+    This suits keys in a file, which load quickly.
+    """
 
 
 class SigningKeys:
     def __init__(
         self, location: str, fetch: Fetch, refreshing: RefreshPolicy, executor: Executor, monotonic: Callable[[], float]
     ) -> None:
-        """Creates an empty key set, which `fetch` loads on first use. `location` is used only in log messages."""
+        """Creates an empty set of a token issuer's keys. The function `fetch` loads the keys when they are first
+        needed. `location` is used only in log messages.
+        """
         self._location = location
         self._fetch = fetch
         self._refreshing = refreshing
@@ -117,7 +127,7 @@ class SigningKeys:
     def outdated(self) -> asyncio.Future[None] | None:
         """Starts a refresh if the keys are stale and the policy forbids using stale keys.
 
-        Returns the future that a token must wait for, or None if the token can be checked now.
+        Returns the future that must complete before a token is checked, or None if the token can be checked now.
         """
         is_old = self._refreshing.is_awaited and self.is_known and self._monotonic() >= self._next_s
         return self._refresh() if is_old else None
@@ -132,8 +142,8 @@ class SigningKeys:
         return matching_keys(self._keys, header)
 
     def look_again(self) -> asyncio.Future[None] | None:
-        """Starts reloading the keys for a token with an unknown key, and returns the future. Returns None if the last
-        reload was too recent.
+        """Starts reloading the issuer's keys, because a token is signed with an unknown key. Returns a future for the
+        reload, or None if the last reload was too recent.
         """
         if self._reading is None and self._monotonic() < (self._next_for_unknown_s if self.is_known else self._next_s):
             return None

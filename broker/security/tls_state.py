@@ -1,7 +1,7 @@
-"""The TLS state of a listener, and the rules for reloading it.
+"""The TLS state of a listener (its keys, certificates and principal mapping), and the rules for reloading that state.
 
-A new key store must keep the certificate's distinguished name and alternative names, which clients verify, unless the
-configuration allows changes. Counterpart: SslFactory.
+A new key store must keep the certificate's distinguished name and alternative names, because clients verify these
+names. The configuration can turn this check off. Counterpart: SslFactory.
 """
 
 from __future__ import annotations
@@ -24,11 +24,13 @@ _RULE: Final = r"(DEFAULT)|RULE:((\\.|[^\\/])*)/((\\.|[^\\/])*)/([LU]?).*?|(.*?)
 _SPLITTER: Final = re.compile(rf"\s*({_RULE})\s*(,\s*|$)", re.ASCII)
 _PARSER: Final = re.compile(_RULE, re.ASCII)
 _REFERENCE: Final = re.compile(r"\\(.)|\$\{(\w+)\}|\$(\d+)", re.ASCII | re.DOTALL)
-"""Escapes and group references in a replacement."""
+"""Matches the escapes and group references, such as `$1`, in the replacement part of a principal mapping rule."""
 
 
 class MappingError(ValueError):
-    """The rules are malformed, or none matches a name."""
+    """Raised when the rules in `ssl.principal.mapping.rules` are malformed, or when no rule matches a certificate's
+    distinguished name.
+    """
 
 
 class _Rule(NamedTuple):
@@ -54,7 +56,7 @@ class PrincipalMapper:
         self._rules = [rule for rule in map(_parse_rules, texts) if rule is not None]
 
     def name_of(self, distinguished_name: str) -> str:
-        """Returns the user name. Raises MappingError if no rule matches."""
+        """Returns the user name for a certificate's distinguished name. Raises MappingError if no rule matches."""
         for rule in self._rules:
             if rule.pattern is None:
                 return distinguished_name
@@ -84,12 +86,14 @@ def _parse_rules(text: str) -> _Rule | None:
 
 
 def _translate_pattern(pattern: str) -> str:
-    """Translates a Java pattern to Python, whose syntax for named groups differs."""
+    """Translates a regular expression from Java's syntax to Python's. The two write named groups differently."""
     return re.sub(r"\(\?<(?=[A-Za-z])", "(?P<", pattern)
 
 
 def _expand_replacement(replacement: str, match: re.Match[str], groups: int) -> str:
-    """Expands $1 and ${name} in a replacement. A reference to a group number that does not exist is left unchanged."""
+    """Expands $1 and ${name} in the replacement part of a principal mapping rule. A reference to a group number that
+    does not exist is left unchanged.
+    """
     filled: list[str] = []
     position = 0
     while position < len(replacement):
@@ -139,7 +143,9 @@ def load_tls_state(properties: Properties, read: ReadFile, now_ms: Now | None = 
 
 
 def check_renewal(old: TlsState, new: TlsState) -> None:
-    """Raises CredentialsError if an open listener cannot switch to the new state."""
+    """Raises CredentialsError if an open listener cannot switch from the `old` keys and certificates to the `new`
+    ones.
+    """
     if old.stores.trusted is None and new.stores.trusted is not None:
         raise CredentialsError(f"{TRUSTSTORE}: the listener was opened without one, so adding one needs a restart")
     before, after = old.certificate, new.certificate
@@ -159,7 +165,9 @@ def check_renewal(old: TlsState, new: TlsState) -> None:
 
 
 def check_inter_broker(old: TlsState, new: TlsState) -> None:
-    """Raises CredentialsError unless brokers with the old and the new state accept each other."""
+    """Raises CredentialsError unless a broker with the `old` TLS state and a broker with the `new` one accept each
+    other's certificates.
+    """
     # An old state that rejects itself, such as one whose certificate has expired, must not prevent its own repair.
     if problem := _handshake_problem(new if _handshake_problem(old, old) else old, new):
         raise CredentialsError(f"brokers would not accept each other with these stores: {problem}")
@@ -168,10 +176,10 @@ def check_inter_broker(old: TlsState, new: TlsState) -> None:
 def check_to_controllers(old: TlsState, new: TlsState) -> None:
     """Raises CredentialsError if the new TLS state would stop this node from connecting to the controllers.
 
-    Without this check, open connections would hide the problem until the next election.
+    Without this check, open connections would hide the problem until the next controller election.
 
     The controllers' key and trust stores are not known here, so the check assumes that they equal this node's `old`
-    ones. If two nodes with the `old` stores could not connect to each other, that assumption must be wrong, and the
+    stores. If two nodes with the `old` stores could not connect to each other, that assumption must be wrong, and the
     check is skipped.
     """
     if not _handshake_problem(old, old) and (problem := _handshake_problem(old, new)):

@@ -1,7 +1,7 @@
 """Delegation tokens: derives their HMACs, and finds a token by its HMAC.
 
-A token's HMAC is its password. It is computed from the token id and the cluster's secret, so no record contains it.
-Counterpart: DelegationTokenManager, DelegationTokenCache (KIP-48, KIP-900).
+A token's HMAC is its password. The HMAC is computed from the token id and the cluster's secret, so no metadata record
+contains it. Counterpart: DelegationTokenManager, DelegationTokenCache (KIP-48, KIP-900).
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ class TokenSettings(NamedTuple):
     secret: TokenSecret
     max_lifetime_ms: int
     renewal_ms: int
-    """How long a token is valid without renewal."""
+    """How long a delegation token is valid without renewal."""
 
 
 class TokenSecret:
@@ -40,7 +40,7 @@ class TokenSecret:
         return hmac.digest(self._key, token_id.encode(), "sha512")
 
     def password_of(self, token_id: str) -> str:
-        """Returns the token's SCRAM password."""
+        """Returns the password with which a client logs in over SCRAM when it uses this delegation token."""
         return b64encode(self.hmac_of(token_id)).decode()
 
     def find(self, tokens: Mapping[str, DelegationToken], shown: bytes) -> str | None:
@@ -61,7 +61,9 @@ def may_renew(token: DelegationToken, principal: str) -> bool:
 
 
 def is_concerned(token: DelegationToken, principal: str) -> bool:
-    """Whether the principal is the token's owner, requester or renewer, and so may always describe it."""
+    """Whether the principal is the delegation token's owner, requester or renewer. Such a principal may always describe
+    the token.
+    """
     return may_renew(token, principal) or principal == token.requester
 
 

@@ -2,7 +2,7 @@
 
 Only the fields that Kafka clients send are read: names, sums and gauges, with their attributes. Other fields are
 skipped. The nesting depth and the number of points are bounded, so malformed input costs no more than valid input. This
-replaces opentelemetry-proto, which would use more memory than the rest of the package.
+module is used instead of the library opentelemetry-proto, which would use more memory than the rest of the package.
 """
 
 from __future__ import annotations
@@ -27,17 +27,17 @@ Attributes: TypeAlias = "dict[str, str]"
 class Point(NamedTuple):
     name: str
     attributes: Attributes
-    """The attributes of the client and of the point."""
+    """The OpenTelemetry attributes (labels) of this data point, together with those of the client that sent it."""
     value: float
     is_counter: bool = False
     """Whether the metric is a monotonic sum, which only increases."""
     is_delta: bool = False
-    """Whether the value is the change since the last push."""
+    """Whether the value is the change since the client's previous push of metrics."""
 
 
 def read_points(data: bytes, points_max: int) -> list[Point]:
-    """Parses an OpenTelemetry MetricsData message, and returns up to `points_max` data points. Raises DecodeError if it
-    is malformed.
+    """Parses an OpenTelemetry MetricsData message, and returns up to `points_max` data points. Raises DecodeError if
+    the message is malformed.
     """
     try:
         return list(islice(_points(memoryview(data)), points_max))
@@ -82,7 +82,9 @@ def _number(point: memoryview) -> float | None:
 
 
 def _attributes(message: memoryview, number: int) -> Attributes:
-    """Returns the scalar attributes in one field of the message."""
+    """Decodes the OpenTelemetry attributes in the protobuf field with this number. Attributes whose value is not a
+    string, boolean or number are skipped.
+    """
     attributes: Attributes = {}
     for pair in _messages(message, number):
         fields = dict(_fields(pair))
@@ -113,7 +115,9 @@ def _messages(message: memoryview, number: int) -> Iterator[memoryview]:
 
 
 def _fields(message: memoryview) -> Iterator[tuple[int, Value]]:
-    """Yields the number and the value of each field: a number if it is a varint, else its bytes."""
+    """Yields (field number, value) for each field of a protobuf message. The value is an int for a varint field, and
+    otherwise the field's bytes.
+    """
     position, end = 0, len(message)
     while position < end:
         tag, position = _varint(message, position)

@@ -1,9 +1,9 @@
 """Stores the metrics that clients push, for the Prometheus page.
 
 A series expires after its client has been silent for three push intervals, so the last values of a stopped client can
-still be scraped. Clients choose the names, so each is sanitized and prefixed with `kafka_client_`, which no node metric
-uses. Memory is bounded: points that do not fit are dropped and counted. Pure except for the clock. Counterpart: a
-ClientTelemetryReceiver.
+still be scraped. Clients choose the metric names, so each name is sanitized and gets the prefix `kafka_client_`. None
+of the node's own metrics has that prefix. Memory is bounded: points that do not fit are dropped and counted. This
+module does no I/O, apart from reading the clock. Counterpart: a ClientTelemetryReceiver.
 """
 
 from __future__ import annotations
@@ -19,16 +19,18 @@ from protocol.ids import Uuid
 
 PREFIX: Final = "kafka_client_"
 POINTS_MAX: Final = 2000
-"""The maximum number of points read from one push."""
+"""The maximum number of data points that are read from one PushTelemetry request."""
 ROOM: Final = 8 * 1024 * 1024
-"""The limit for the total size of all stored series, in characters."""
+"""The limit for the total size of all stored time series of client metrics, in characters."""
 SHARE: Final = 8
-"""One client may use at most `1 / SHARE` of the total size limit (`ROOM`)."""
+"""One client may use at most `1 / SHARE` of the space for stored client metrics (`ROOM`)."""
 LABELS_MAX: Final = 16
 VALUE_MAX: Final = 128
-"""Names and labels are truncated to this length."""
+"""The length to which the names and labels of client metrics are truncated."""
 _SERIES_SIZE: Final = 64
-"""The size that each series counts towards the limit, in addition to the length of its strings."""
+"""A fixed overhead for each stored time series. It counts towards the size limit (`ROOM`), in addition to the length of
+the series' name and labels.
+"""
 
 _EXPIRY_INTERVAL_MS: Final = 1000
 _STANDARD: Final = "org.apache.kafka."
@@ -49,7 +51,7 @@ class _Client:
 
     def __init__(self) -> None:
         self.values: dict[Series, tuple[float, bool]] = {}
-        """For each of the client's series: its value, and whether it is a counter."""
+        """Maps each of the client's time series to (latest value, whether the series is a counter)."""
         self.size = 0
         self.expires_ms = 0
 
@@ -62,10 +64,14 @@ class PushedMetrics:
         self._size = 0
         self._next_expiry_ms = 0
         self.dropped = 0
-        """The number of points dropped at the size limit."""
+        """The number of pushed data points that were dropped because the size limit for stored client metrics was
+        reached.
+        """
 
     def take(self, instance_id: Uuid, labels: Mapping[str, str], points: Iterable[Point], lifetime_ms: int) -> None:
-        """Replaces a client's metrics with its latest push. `labels` identify the client."""
+        """Replaces a client's stored metrics with the data points from the client's latest push. `labels` identify the
+        client.
+        """
         now_ms = int(self._clock.monotonic() * 1000)
         self._forget(now_ms)
         before = self._clients.pop(instance_id, None) or _Client()
@@ -87,7 +93,7 @@ class PushedMetrics:
         self._size += client.size
 
     def __iter__(self) -> Iterator[tuple[Series, float, bool]]:
-        """Yields each series with its value, and with whether it is a counter."""
+        """Yields (series, value, whether the series is a counter) for each stored time series of client metrics."""
         self._forget(int(self._clock.monotonic() * 1000))
         for client in list(self._clients.values()):
             for series, (value, is_counter) in client.values.items():

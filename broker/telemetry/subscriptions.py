@@ -1,12 +1,12 @@
 """Client metrics subscriptions: which clients push which metrics, and how often (KIP-714).
 
 An operator subscribes to metrics by name and selects clients (`kafka-client-metrics.sh`). A client fetches its
-subscription and pushes until it is told that the subscription has changed. Requests that come too often are rejected,
-except that the first push may be early because of the client's jitter.
+subscription and pushes until it is told that the subscription has changed. Requests that come too often are rejected.
+Only a client's first push may come early, because clients randomize its time.
 
-The broker assigns each client an instance id. The number of instances is limited, and each expires after three push
-intervals without a request. Subscriptions arrive through metadata publishing. Pure except for the clock. Counterpart:
-ClientMetricsManager, ClientMetricsInstance.
+The broker assigns each client an instance id. The number of instances is limited, and each instance expires after three
+push intervals without a request. Subscriptions arrive through metadata publishing. This module does no I/O, apart from
+reading the clock. Counterpart: ClientMetricsManager, ClientMetricsInstance.
 """
 
 from __future__ import annotations
@@ -32,13 +32,15 @@ logger = logging.getLogger(__name__)
 ALL_METRICS: Final = "*"
 DEFAULT_INTERVAL_MS: Final = 300_000
 INSTANCES_MAX: Final = 16_384
-"""The maximum number of client instances. The least recently used is evicted."""
+"""The maximum number of telemetry clients (client instances) that a broker tracks. At the limit, the least recently
+used instance is evicted.
+"""
 SILENCE_MIN_MS: Final = 60_000
-"""The minimum time from an instance's last request to its expiry."""
+"""The minimum time for which a broker remembers a telemetry client after the client's last request."""
 
 _COMPRESSION_TYPES: Final = frozenset(CompressionType)
 _RESUBSCRIBE_ERRORS: Final = (ErrorCode.UNKNOWN_SUBSCRIPTION_ID, ErrorCode.UNSUPPORTED_COMPRESSION_TYPE)
-"""After these errors, a client immediately fetches its subscription again."""
+"""The PushTelemetry errors after which a client immediately fetches its subscription again."""
 
 
 class ClientSubscription(NamedTuple):
@@ -56,7 +58,7 @@ class PushRequest(NamedTuple):
     subscription_id: int
     compression_type: int
     size: int
-    """The size of the metrics as received."""
+    """The size of the metrics in the request, in bytes before any decompression."""
     is_last: bool = False
 
 
@@ -67,16 +69,18 @@ class ClientInstance:
 
     def __init__(self, attributes: Mapping[str, str]) -> None:
         self.attributes = attributes
-        """The attributes that subscriptions can match."""
+        """The client's attributes, such as its client id, by which a metrics subscription can select clients."""
         self.version = -1
-        """The version of the subscriptions from which `wanted` was computed."""
+        """The value of the broker's counter of subscription changes at the time when `wanted` was computed. If the
+        counter has changed since, `wanted` is out of date.
+        """
         self.wanted = ClientSubscription(0, (), DEFAULT_INTERVAL_MS)
         self.requested_ms: int | None = None
         self.pushed_ms: int | None = None
         self.seen_ms = 0
         self.last_error = ErrorCode.NONE
         self.is_ending = False
-        """Whether the client has sent its terminating push."""
+        """Whether the client has sent its last push before closing, which has the `terminating` flag."""
 
     @property
     def lifetime_ms(self) -> int:
@@ -106,9 +110,10 @@ class Subscriptions:
             self._version += 1
 
     def ask(self, instance_id: Uuid, attributes: Mapping[str, str]) -> tuple[Uuid, ClientSubscription]:
-        """Returns a client's subscription and its instance id.
+        """Handles GetTelemetrySubscriptions. Returns the client's instance id and its subscription. A client without an
+        instance id is given a new one.
 
-        Raises THROTTLING_QUOTA_EXCEEDED if its last request was too recent.
+        Raises THROTTLING_QUOTA_EXCEEDED if the client's previous request was too recent.
         """
         if instance_id == ZERO_UUID:
             instance_id = self._random.uuid()
@@ -126,13 +131,15 @@ class Subscriptions:
         return instance_id, instance.wanted
 
     def forget(self, instance_id: Uuid) -> None:
-        """Removes a client instance that `ask` has just created. Use it if the response will not give the client its
-        instance id after all.
+        """Removes a client instance that `ask` has just created. Call this if the response will not carry the new
+        instance id after all, so that the client can never use it.
         """
         self._instances.pop(instance_id, None)
 
     def push(self, instance_id: Uuid, push: PushRequest, attributes: Mapping[str, str]) -> ClientInstance:
-        """Records a push and returns the client's instance. Raises ApiError if the push is too early or invalid."""
+        """Validates and records a PushTelemetry request, and returns the broker's state for that client. Raises
+        ApiError if the push is too early or invalid.
+        """
         if instance_id in (ZERO_UUID, METADATA_TOPIC_ID):
             raise ApiError(ErrorCode.INVALID_REQUEST, "No client has this id.")
         now_ms = self._now_ms()

@@ -1,11 +1,12 @@
 """Client quotas: each client's recent usage and its throttle time (KIP-13, KIP-124, KIP-599).
 
-There are separate quotas for produced bytes, fetched bytes, request time and controller mutations. A quota is tracked
-only while it has at least one limit; it then tracks all clients, so that the metrics show their usage. Untrusted
-clients choose their own ids, so the number of entries is limited and the least recently used is evicted.
+There are separate quotas for produced bytes, fetched bytes, request time and controller mutations. Usage is tracked for
+a quota only while the quota has at least one limit. The usage of all clients is then tracked, so that the metrics show
+it. Untrusted clients choose their own ids, so the number of entries is limited and the least recently used entry is
+evicted.
 
-Pure except for the clock. Counterpart: ClientQuotaManager, ClientRequestQuotaManager, ControllerMutationQuotaManager,
-ClientQuotaMetadataManager.
+This module does no I/O, apart from reading the clock. Counterpart: ClientQuotaManager, ClientRequestQuotaManager,
+ControllerMutationQuotaManager, ClientQuotaMetadataManager.
 """
 
 from __future__ import annotations
@@ -24,28 +25,33 @@ from protocol.errors import ApiError, ErrorCode
 TRACKED_MAX: Final = 10_000
 """The maximum number of clients that each quota tracks."""
 RESOLVED_MAX: Final = 1024
-"""The number of clients whose limit is cached."""
+"""The maximum number of clients for which a quota caches the limit that applies."""
 IDLE_MS: Final = 3_600_000
-"""An idle client is evicted after this time."""
+"""How long a client may be idle before a quota stops tracking its usage."""
 UNTHROTTLED: Final = 0
 
 
 class QuotaKey(NamedTuple):
-    """Identifies the clients that share a quota. An empty field matches all."""
+    """Identifies the clients that share a quota. An empty user or client id matches all users or all client ids."""
 
     user: str
     client_id: str
 
 
 _ABSENT: Final = ""
-"""Marks a missing part of an entity; real names are never empty."""
+"""Stands for the user or the client id in a quota entity that does not specify that part. Real names are never
+empty.
+"""
 
 _Key = tuple[str | None, str | None]
-"""The user and client id of a quota entity. None stands for the default entity, and `_ABSENT` for a missing part."""
+"""The (user, client id) of a quota entity. In either place, None stands for Kafka's default entity, and `_ABSENT` means
+that the entity does not specify that part.
+"""
 
 
 class Limits:
-    """The limits of one quota. A client gets the most specific match, in Kafka's order of precedence.
+    """The configured limits of one type of quota, such as `producer_byte_rate`. A client gets the most specific limit
+    that matches, in Kafka's order of precedence.
 
         user and client id > user and any client id > user > any user and client id > any user and any client id
         > any user > client id > any client id
@@ -63,10 +69,10 @@ class Limits:
         id).
         """
         self._others_by_user, self._others_by_client_id = False, True
-        """Whether the metrics group the usage of clients that have no limit by user, by client id, or by both.
+        """How the metrics group the usage of clients that have no limit: by user, by client id, or by both.
 
-        The grouping follows the configured limits if those are all of one kind. For example, with only per-user limits,
-        usage is grouped by user. With limits of several kinds, it is grouped by client id.
+        If the configured limits are all of one kind, the grouping follows that kind. For example, with only per-user
+        limits, usage is grouped by user. With limits of several kinds, usage is grouped by client id.
         """
 
     def change(self, entity: QuotaEntity, quotas: Mapping[str, float]) -> None:
@@ -89,7 +95,9 @@ class Limits:
         return bool(self._limits)
 
     def of(self, user: str, client_id: str) -> tuple[QuotaKey, float | None]:
-        """Returns the key of a client's quota, and its limit, if any."""
+        """Returns the key under which a client's usage is counted, and the limit that applies to the client, or None if
+        it has no limit.
+        """
         limits = self._limits
         for name in (user, None):
             if client_id:
@@ -106,7 +114,7 @@ class Limits:
 
 
 class Usage:
-    """The usage of one client, or of several that share a quota."""
+    """The usage of a quota by one client, or by several clients that share the quota."""
 
     __slots__ = ("bucket", "limit", "rate", "throttled", "used_ms")
 
@@ -120,10 +128,10 @@ class Usage:
 
 
 class Quota:
-    """One type of quota, with the usage of all clients."""
+    """One type of quota, such as `producer_byte_rate`, with its limits and the usage of all clients."""
 
     def __init__(self, key: str, clock: Clock, windows: Windows, *, throttle_max_ms: float = math.inf) -> None:
-        """Creates a quota without limits. `key` is its name in the metadata, such as `producer_byte_rate`."""
+        """Creates a quota without limits. `key` is the quota's name in the metadata, such as `producer_byte_rate`."""
         self._clock = clock
         self._windows = windows
         self._throttle_max_ms = throttle_max_ms
@@ -165,7 +173,7 @@ class Quota:
         return usage
 
     def record(self, user: str, client_id: str, value: float) -> int:
-        """Records usage and returns the throttle time in ms."""
+        """Adds `value` to a client's usage of this quota, and returns how long the client must be throttled, in ms."""
         if not self.is_active:
             return UNTHROTTLED
         now_ms = self.now_ms
@@ -176,13 +184,17 @@ class Quota:
         return int(min(usage.rate.throttle_ms(usage.limit, now_ms), self._throttle_max_ms))
 
     def add(self, user: str, client_id: str, value: float) -> None:
-        """Records usage. Any throttling applies to the client's next request."""
+        """Adds `value` to a client's usage of this quota, without throttling the client now. Any throttling applies to
+        the client's next request.
+        """
         if self.is_active:
             now_ms = self.now_ms
             self.usage(user, client_id, now_ms).rate.record(value, now_ms)
 
     def most_at_once(self, user: str, client_id: str) -> float:
-        """Returns the largest amount that an idle client can use at once without being throttled."""
+        """Returns the largest amount of this quota, such as a number of bytes, that an idle client can use at once
+        without being throttled.
+        """
         if not self.is_active:
             return math.inf
         limit = self.usage(user, client_id, self.now_ms).limit
@@ -190,7 +202,7 @@ class Quota:
         return math.inf if limit is None else limit * (samples - 1) * length_ms // 1000
 
     def throttled(self, user: str, client_id: str, throttle_ms: int) -> None:
-        """Records a throttle time caused by this quota."""
+        """Records for the metrics that this quota has throttled a client for `throttle_ms`."""
         if self.is_active:
             now_ms = self.now_ms
             usage = self.usage(user, client_id, now_ms)
@@ -216,7 +228,7 @@ class Charge(Protocol):
     """Charges one request to the controller mutation quota."""
 
     def take(self, partitions: int) -> None:
-        """Charges for created or deleted partitions.
+        """Charges the controller mutation quota for this number of created or deleted partitions.
 
         Raises THROTTLING_QUOTA_EXCEEDED if the quota is exhausted and the client supports that error.
         """
@@ -224,7 +236,7 @@ class Charge(Protocol):
 
     @property
     def throttle_ms(self) -> int:
-        """The remaining throttle time."""
+        """How much longer the client must be throttled because of the controller mutation quota."""
         ...
 
 
@@ -244,7 +256,8 @@ class MutationQuota(Quota):
     def charge(self, user: str, client_id: str, *, is_strict: bool) -> Charge:
         """Returns the object with which one request is charged to the quota.
 
-        If the quota is exhausted, the request is rejected if `is_strict` is set, and otherwise only throttled.
+        `is_strict` decides what happens when the quota is exhausted. If True, the request is rejected. If False, the
+        client is only throttled.
         """
         return _MutationCharge(self, user, client_id, is_strict=is_strict) if self.is_active else NO_CHARGE
 

@@ -1,6 +1,7 @@
 """All client quotas of a node.
 
-It receives changes as a metadata publisher. Counterpart: QuotaFactory.QuotaManagers, ClientQuotaMetadataManager.
+`NodeQuotas` is a metadata publisher, which is how it receives quota changes. Counterpart: QuotaFactory.QuotaManagers,
+ClientQuotaMetadataManager.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ class NodeQuotas:
         self.request = Quota("request_percentage", clock, windows, throttle_max_ms=windows.length_ms)
         self.mutations = MutationQuota("controller_mutation_rate", clock, of_controller)
         self.exempt = Rate(windows)
-        """The rate of request time that is exempt from the request quota, in percent."""
+        """The share of time that is spent on requests which are exempt from the request quota, in percent."""
         self.is_active = False
         """Whether any quota is set."""
 

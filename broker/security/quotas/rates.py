@@ -4,7 +4,7 @@ A client's average rate matches its quota if its requests are small compared wit
 in Apache Kafka. A consumer that fetches a full second's quota per request stays 10 % below the quota. A consumer whose
 next batch is larger than the quota of all sample windows together never receives that batch.
 
-Pure: the caller passes the time. Counterpart: Rate, TokenBucket, Avg, QuotaUtils.throttleTime.
+This module reads no clock: the caller passes the time. Counterpart: Rate, TokenBucket, Avg, QuotaUtils.throttleTime.
 """
 
 from __future__ import annotations
@@ -29,8 +29,8 @@ class Windows(NamedTuple):
 class Rate(WindowedSum):
     """Measures usage per second over the recent sample windows.
 
-    The usage is never divided by less than `samples - 1` windows, even for a new client. For example, with 11 windows
-    of one second, a new client may use ten seconds' worth of its quota in one burst.
+    The usage is always divided by the length of at least `samples - 1` windows, even for a new client. For example,
+    with 11 windows of one second, a new client may use ten seconds' worth of its quota in one burst.
     """
 
     __slots__ = ("_windows",)
@@ -44,7 +44,9 @@ class Rate(WindowedSum):
         return self.total / self._time_ms(now_ms) * _SECOND_MS
 
     def throttle_ms(self, limit: float, now_ms: int) -> int:
-        """Returns the time until the rate falls to the limit; 0 if it is within the limit."""
+        """Returns how long a client must pause until its rate has fallen to `limit`. Returns 0 if the rate is within
+        the limit.
+        """
         excess = self.of(now_ms) - limit
         if not excess > 0:
             return 0
@@ -63,7 +65,7 @@ class TokenBucket:
     """A token bucket that holds a client's unused quota. Unused quota accumulates for at most the length of all sample
     windows.
 
-    One request may overdraw the bucket. Nothing more is then granted until the balance has recovered.
+    One request may overdraw the bucket. Nothing more is then granted until the bucket's balance is no longer negative.
     """
 
     __slots__ = ("_changed_ms", "_tokens", "_windows")
@@ -84,13 +86,13 @@ class TokenBucket:
         self._tokens = self.tokens(limit, now_ms) - count
 
     def throttle_ms(self, limit: float, now_ms: int) -> int:
-        """Returns the time until the balance is no longer negative."""
+        """Returns the time until the token bucket's balance is no longer negative."""
         tokens = self.tokens(limit, now_ms)
         return min(_round(-tokens / limit * _SECOND_MS), THROTTLE_MAX_MS) if tokens < 0 else 0
 
 
 class Average(WindowedSum):
-    """The average over the last minute."""
+    """The average of the values that were recorded in the last minute, such as a client's throttle times."""
 
     __slots__ = ("_counts",)
 
