@@ -123,7 +123,7 @@ def _is_for_others(word: str, pattern: Pattern, wanted: AclSpec) -> bool:
 
 
 def _operations(word: str, pattern: Pattern) -> Sequence[Operation]:
-    """Returns the operations that a role or an operation name stands for on a resource."""
+    """Returns the ACL operations that `word`, a role such as `produce` or an operation name, means for a resource."""
     kind = _KIND_WORDS[pattern.type]
     if word in ROLES:
         if pattern.type not in ROLES[word]:

@@ -33,7 +33,7 @@ class BackupStatus(NamedTuple):
     current_ms: int | None
     """The time up to which the backup has all of the cluster's data.
 
-    It keeps advancing while the cluster is idle, even though no new backup point is written.
+    This time keeps advancing while the cluster is idle, even though the backup then writes no new backup point.
     """
     age_ms: int | None = None
     """How long ago `current_ms` was.

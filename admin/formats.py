@@ -1,7 +1,8 @@
 """The formats in which `consume` and the console can show a key, a value or a header. Pure.
 
-Numbers are big-endian and UUIDs are text, as Kafka's serializers write them. The format of a windowed key may name the
-format of the key inside it, as in `time-window:int64`. Records with a schema id are decoded by `client/schemas`.
+Numbers are big-endian and UUIDs are text, as Kafka's serializers write them. A windowed key of Kafka Streams wraps an
+inner key. Its format may name the inner key's format too, as in `time-window:int64`. Records with a schema id are
+decoded by `client/schemas`.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ _UUID_TEXT: Final = re.compile(rb"[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]
 
 
 class FormatError(ClientError):
-    """A format is unknown, or data is not in its format."""
+    """A format's name is unknown, or data cannot be decoded in the chosen format."""
 
 
 class Format(NamedTuple):
@@ -31,7 +32,7 @@ class Format(NamedTuple):
     """The format's name as shown in a menu."""
     decode: Callable[..., Any]
     is_windowed: bool = False
-    """Whether this is a windowed key, so that `decode` also takes the name of the inner key's format."""
+    """Whether this format is for windowed keys. If so, `decode` also takes the name of the inner key's format."""
     needs_key: bool = False
     """Whether `decode` also takes the record's key, which determines the layout of the value."""
 
@@ -39,7 +40,8 @@ class Format(NamedTuple):
 def decode(name: str, data: bytes | None, *, key: bytes | None = None) -> Any:
     """Returns the JSON value of `data` in the format `name`. Null stays null. Raises FormatError.
 
-    When `data` is a value, pass the stored key of its record as `key`: the formats of internal topics need it.
+    If `data` is a record's value, pass the record's undecoded key as `key`. The formats of internal topics need the key
+    to decode the value.
     """
     found, inner = _look_up(name)
     if data is None:

@@ -1,4 +1,4 @@
-"""Recognizes the cells that a spreadsheet runs as formulas, which could start programs or leak data."""
+"""Recognizes the CSV cells that a spreadsheet would run as formulas. A formula could start programs or leak data."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Detects ACLs that can never match a request, which a cluster accepts silently.
+"""Detects ACLs that can never match a request, although a cluster accepts them without an error.
 
-Principals and hosts are compared literally, so a host name, or two users in one principal, matches nothing. The
-commands reject such an ACL and suggest the correct form.
+Principals and hosts are compared literally, so a host name instead of an IP address matches nothing. Neither does a
+principal that lists two users. The commands reject such an ACL and suggest the correct form.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ _AROUND_SIGNS: Final = re.compile(r"\s*=\s*|\s*,\s*(?=[\w.]+\s*=)")
 
 
 class AclChecker:
-    """Finds ACLs that can never match a request. It queries the cluster at most once, however many it checks."""
+    """Finds ACLs that can never match a request. It queries the cluster at most once, however many ACLs it checks."""
 
     def __init__(self, client: Client) -> None:
         self._client = client
@@ -44,7 +44,10 @@ class AclChecker:
             raise ClientError(f"Such an ACL would have no effect: {problem}")
 
     def find_problems(self, acls: Mapping[Pattern, Iterable[Entry]]) -> list[str]:
-        """Returns a message, with the correct form, for each name, principal or host that can never match."""
+        """Returns a message for each resource name, principal or host that can never match.
+
+        The message shows the correct form.
+        """
         entries = {entry for some in acls.values() for entry in some}
         problems = [
             *map(_problem_with_name, acls),
@@ -99,7 +102,7 @@ def is_user_list(name: str) -> bool:
 
 
 def canonical_user(name: str) -> str:
-    """Returns a name as a broker writes it: a distinguished name has no spaces around its separators."""
+    """Returns a user name as a broker writes it. In a distinguished name, the spaces around separators are removed."""
     name = name.strip()
     return _AROUND_SIGNS.sub(lambda found: found[0].strip(), name) if _DISTINGUISHED.match(name) else name
 

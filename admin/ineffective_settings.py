@@ -1,4 +1,4 @@
-"""Detects changes of settings that a cluster accepts, although they change nothing."""
+"""Detects changes of settings that a cluster accepts, but that have no effect."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def find_ineffective_changes(
 
 
 def check_group_settings(client: Client, settings: Mapping[str, str]) -> list[str]:
-    """Returns warnings about the dead letter topic that a group's new settings name."""
+    """Checks the dead letter topic that is named in a group's new `settings`, and returns warnings about that topic."""
     name = settings.get(TOPIC_NAME, "").strip()
     if not name or client.of_controllers:
         return []

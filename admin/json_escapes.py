@@ -9,7 +9,7 @@ from functools import lru_cache
 from typing import Final
 
 DEPTH_MAX: Final = 5
-"""The most levels of JSON nested in JSON strings whose escapes are resolved."""
+"""JSON can be nested inside a JSON string. Escapes are resolved for at most this many levels of such nesting."""
 _UNICODE: Final = r"u(?:[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F][0-9a-fA-F]{2}|[0-9a-fA-F]{4})"
 _ESCAPE: Final = re.compile(rf'(\\(?:{_UNICODE}|["\\/bfnrt]))'.encode())
 _KEPT_ESCAPE: Final = re.compile(rb"\\(?:[^u/]|u00(?:[01]|22|5[cC]))")
@@ -38,9 +38,9 @@ def readable_json(data: bytes, depth: int = DEPTH_MAX) -> bytes:
 def unescaped_forms(values: Sequence[bytes]) -> Iterator[bytes]:
     """Yields the texts in which to search, so that a search also finds characters written as JSON escapes.
 
-    Each text contains all `values`, separated by zero bytes. The first text has one level of escapes resolved, the next
-    two, and so on, because JSON strings can contain JSON. The last text is the form that `readable_json` displays, if
-    that may differ from the others.
+    Each text contains all `values`, separated by zero bytes. JSON strings can contain JSON, so escapes can be nested.
+    The first text has one level of escapes resolved, the second text has two levels resolved, and so on. The form that
+    `readable_json` displays is yielded last, if it may differ from the earlier texts.
     """
     joined = b"\0".join(values)
     form = joined
@@ -57,9 +57,10 @@ def unescaped_forms(values: Sequence[bytes]) -> Iterator[bytes]:
 
 
 def escape_pattern(text: str | None = None) -> re.Pattern[bytes]:
-    """Returns a regex for the JSON escapes that could encode a character of `text`, in upper or lower case.
+    """Returns a regex for the JSON escapes that could encode any character of `text`.
 
-    Without `text`, it matches all escapes.
+    The case of the characters is ignored: for `é`, the regex matches the escapes of both `é` and `É`. If `text` is
+    None, the regex matches all escapes.
     """
     if text is None:
         return _ESCAPE

@@ -1,7 +1,8 @@
 """Derives client properties from a node's server.properties, to connect and authenticate as that node.
 
 A node's file has no `security.protocol`. So this module finds the listener that an address belongs to. It takes that
-listener's protocol from `listener.security.protocol.map`, and uses its keys, certificates and JAAS configuration.
+listener's protocol from `listener.security.protocol.map`, and uses the listener's keys, certificates and JAAS
+configuration.
 """
 
 from __future__ import annotations
@@ -57,7 +58,7 @@ class NodeFile:
     def __init__(self, file: str, config: NodeConfig | None = None) -> None:
         """Loads a node's server.properties, unless `config` already has it parsed.
 
-        Raises ClientError if it is invalid.
+        Raises ClientError if the file is invalid.
         """
         self._file = file
         try:
@@ -81,7 +82,7 @@ class NodeFile:
     def client_properties(self, servers: Collection[Address], *, of_controllers: bool) -> dict[str, str]:
         """Returns the properties of a client that authenticates as this node.
 
-        Raises ClientError if the node's file does not allow that.
+        Raises ClientError if the node's server.properties lacks what such a client needs, for example a password.
         """
         config = self._config
         name = self._listener(servers, of_controllers=of_controllers)
@@ -128,7 +129,10 @@ class NodeFile:
         )
 
     def controller(self) -> Controller:
-        """Returns this node as a controller. Raises ClientError if it is not one, or is not formatted."""
+        """Returns this node's description as a controller.
+
+        Raises ClientError if the node is not a controller, or its storage is not formatted.
+        """
         config = self._config
         if not config.is_controller:
             raise ClientError(f"{self._file} is of a node that is not a controller: process.roles does not name it")

@@ -1,7 +1,7 @@
-"""Counts the jobs (records) of a share group by state, and lists the oldest of each state.
+"""Counts the jobs (records) of a share group by state, and lists the oldest jobs in each state.
 
 Kafka's protocol shows only start offsets and lag. The states come from the `/diagnosis` HTTP pages of the partition
-leaders. Such a page lists a partition only while the group has workers for it.
+leaders. Such a page lists a partition only while the group has members that consume it.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ class Job(NamedTuple):
     deliveries: int | None = None
     worker: str | None = None
     left_ms: int | None = None
-    """The time until the job's lock or backoff ends."""
+    """The time until the record's acquisition lock expires, or until the backoff before its next delivery ends."""
 
 
 class QueueState(NamedTuple):
@@ -61,7 +61,7 @@ class _Range(NamedTuple):
 
 
 def describe_queue(client: Client, group: Group, pages: NodePages, delay_ms: int) -> QueueState:
-    """Counts a share group's jobs by state, and lists the oldest of each.
+    """Counts a share group's jobs by state, and lists the oldest jobs in each state.
 
     `delay_ms` is the group's barnabas.share.delay.ms. Raises ClientError.
     """

@@ -23,7 +23,7 @@ class QuotaSyntaxError(Exception):
 
 
 def quota(text: str, entity: Mapping[str, str | None]) -> tuple[str, float]:
-    """Parses a quota such as producer_byte_rate=10MB. Raises QuotaSyntaxError."""
+    """Parses a quota such as producer_byte_rate=10MB into its key and value. Raises QuotaSyntaxError."""
     key, equals, value = text.partition("=")
     legal = OF_ADDRESSES if "ip" in entity else OF_CLIENTS
     if not equals or key not in legal:
@@ -76,7 +76,10 @@ def without_principal_type(entity: Mapping[str, str | None]) -> dict[str, str | 
 
 
 def find_ineffective_names(entity: Mapping[str, str | None]) -> list[str]:
-    """Returns a message for each name that is unlikely to match a client, because brokers compare names literally."""
+    """Returns a warning for each name in a quota entity that is unlikely to match any client, such as `app-*`.
+
+    Brokers compare these names literally.
+    """
     found = []
     for word, kind in KINDS.items():
         name = entity.get(kind)

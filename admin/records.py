@@ -6,7 +6,10 @@ from typing import Final, NamedTuple
 
 
 class ProducerRecord(NamedTuple):
-    """A record to write. Fields that are None come from the command line, the partitioner or the clock."""
+    """A record to write.
+
+    A field that is None may be filled in later, by the command line, the partitioner or the clock.
+    """
 
     value: bytes | None
     key: bytes | None = None
@@ -15,7 +18,10 @@ class ProducerRecord(NamedTuple):
     partition: int | None = None
     timestamp: int | None = None
     line: int | None = None
-    """The input line number for error messages, if it differs from the record's number."""
+    """The record's line number in the input, for error messages.
+
+    If None, messages give its position among the records.
+    """
 
     def place(self, number: int) -> str:
         return f"Line {self.line}" if self.line else f"Record {number}"

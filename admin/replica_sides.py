@@ -1,6 +1,6 @@
 """Merges the brokers' reports of replicas with different records, and plans `barnabas cluster keep-replica`. Pure.
 
-A *side* is a group of brokers that have the same record at the offset of a difference.
+When the replicas of a partition differ at an offset, the brokers that have the same record there form a *side*.
 """
 
 from __future__ import annotations
@@ -41,9 +41,12 @@ class KeepPlan(NamedTuple):
     source: int
     """The broker whose replica is kept. It leads the partition while the other brokers copy its log."""
     order: list[int]
-    """The replica order during the copying. `source` is first, so that no preferred leader election interrupts it."""
+    """The order of the partition's replica list while the other brokers copy the kept log.
+
+    `source` is first, so that a preferred leader election cannot take its leadership away.
+    """
     copied: list[int]
-    """The brokers that copy their logs again, in this order."""
+    """The brokers that must copy their replica again from `source`, in the order in which they do so."""
 
 
 def group_reports(rows: Iterable[ReplicaDifference]) -> Reports:
@@ -56,9 +59,9 @@ def group_reports(rows: Iterable[ReplicaDifference]) -> Reports:
 
 
 def find_ending(rows: Collection[ReplicaDifference]) -> dict[TopicPartition, int]:
-    """Returns the partitions whose reported difference is gone, but whose replicas the brokers are still comparing.
+    """Returns the partitions in which a reported difference between replicas is gone, but the comparison continues.
 
-    Each partition maps to the offset up to which the comparison has got.
+    Each partition maps to the offset up to which the brokers have compared its replicas.
     """
     reports = group_reports(rows)
     ending: dict[TopicPartition, int] = {}
@@ -80,7 +83,7 @@ def describe_brokers(ids: Sequence[int]) -> str:
 def find_side(reports: Sequence[ReplicaDifference], chosen: int) -> set[int]:
     """Returns the brokers whose replica has the same records as the one on broker `chosen`.
 
-    A broker is included if some report says that its replica is equal, and no report says that it differs.
+    A broker is included if some report says that the two replicas are equal, and no report says that they differ.
     """
     equal, different = set[int](), set[int]()
     for side in (side for report in reports for side in report.sides):
@@ -121,7 +124,10 @@ def plan_keep(
 
 
 def describe_tiered_records(name: TopicPartition, broker: int, reply: RecopyReply) -> Iterator[str]:
-    """Yields messages on the offsets where tiered storage has, or may have, records that `keep-replica` discards."""
+    """Yields messages that list the offsets at which tiered storage has, or may have, the discarded replica's records.
+
+    The discarded replica is the one that `keep-replica` replaces.
+    """
     for ranges, verb in (
         (reply.wrong_offsets, "has"),
         (reply.unchecked_offsets, "could not be compared, and may have"),
@@ -135,10 +141,10 @@ def describe_tiered_records(name: TopicPartition, broker: int, reply: RecopyRepl
 
 
 def describe_other_holders(topic: str, *, is_tiered: bool, has_backup: bool, stores_choices: bool) -> Iterator[str]:
-    """Yields warnings that the records which `keep-replica` discards may live on in consumers, tiered storage or the
-    backup.
+    """Yields warnings that records discarded by `keep-replica` may still exist elsewhere.
 
-    `stores_choices` is True if the brokers will upload the kept logs to the backup again. Release 0.6 does not do that.
+    Consumers, tiered storage and the backup can have copies. `stores_choices` is True if the brokers will upload the
+    kept logs to the backup again. Brokers of release 0.6 do not upload them.
     """
     yield f"{topic}: {_READERS.get(topic, 'Consumers may already have read the other records.')}"
     if is_tiered:

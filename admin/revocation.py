@@ -1,4 +1,4 @@
-"""Checks around deleting a user or replacing its password, on a cluster that `barnabas init` has set up."""
+"""Safety checks for deleting a user or replacing its password, in a cluster that `barnabas init` has set up."""
 
 from __future__ import annotations
 
@@ -30,7 +30,10 @@ def check_not_built_in(client: Client, user: str) -> None:
 
 
 def describe_open_sessions(client: Client) -> list[str]:
-    """Returns a warning if nodes from `barnabas init` keep the connections of a revoked user open."""
+    """Returns a warning if some nodes let a user's open connections keep working after the user's password is revoked.
+
+    Only nodes that `barnabas init` has set up are checked.
+    """
     keeping = []
     with suppress(ClientError), client.timeout(TIMEOUT_S):
         for node in sorted(client.retry(client.view).nodes):

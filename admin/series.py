@@ -1,4 +1,4 @@
-"""Combines the time series of the brokers into those of the cluster. Pure.
+"""Combines the metrics that each broker has recorded over time into time series for the whole cluster. Pure.
 
 A value is marked as partial if some of its data may be missing, for example from one broker. A partial value of zero
 carries no information, so it is reported as unknown (None).
@@ -19,7 +19,7 @@ from msgspec.structs import replace
 from protocol.extensions.series_call import MINUTES, NodeValues, ReadSeries, SeriesPoint, SeriesReply, TopicValues
 
 REGISTRATION_MS_MAX: Final = 30_000
-"""The longest time that normally passes between a new broker's registration and the start of its recording."""
+"""The longest time that normally passes between a new broker's registration and its first recorded metrics."""
 DURATION_S_MIN: Final = 0.1
 """The smallest duration by which a count is divided to get a rate.
 
@@ -31,7 +31,7 @@ class Value(NamedTuple):
     number: float
     is_partial: bool = False
     missing_brokers: tuple[int, ...] = ()
-    """The brokers that have no data for some of the time."""
+    """The brokers that have no data for part of the period that this value covers."""
 
 
 Series: TypeAlias = list[Value | None]
@@ -43,11 +43,11 @@ class _Step(NamedTuple):
     lost_brokers: tuple[int, ...] = ()
     """The brokers in `missing_brokers` that may have been running, but whose recorded data is lost or unreachable.
 
-    Only these brokers make the data about groups incomplete. The other missing brokers were down, and so coordinated no
-    groups.
+    Only these brokers make the consumer group metrics incomplete. The other missing brokers were down, and so
+    coordinated no groups.
     """
     down_brokers: tuple[int, ...] = ()
-    """The brokers that are known to have been down or fenced for some of the time."""
+    """The brokers that are known to have been down or fenced for part of this time step."""
 
 
 class _Lags(NamedTuple):
@@ -61,7 +61,8 @@ class ClusterSeries:
     ) -> None:
         """Combines the brokers' replies, of which there must be at least one.
 
-        The brokers' clocks determine where the series end. With `window_ms`, only points that overlap it are kept.
+        The brokers' clocks determine where the series end. If `window_ms` is given as (start, end), only the data
+        points that overlap this period are kept.
         """
         self._is_total = call.name is None
         self._is_by_minute = call.resolution == MINUTES
@@ -72,7 +73,7 @@ class ClusterSeries:
         # One broker may be about to take the sample that another has just taken.
         end = 1 + min(each.newest for each in self.replies.values() if each.newest >= usual - 1)
         self.times_ms = range((end - call.count) * self.step_ms, end * self.step_ms, self.step_ms)
-        """The start time of each point."""
+        """The start time of each data point of the series."""
         points: dict[int, dict[int, SeriesPoint]] = {number: {} for number in range(end - call.count, end)}
         for broker, reply in self.replies.items():
             for point in reply.points:
@@ -80,8 +81,9 @@ class ClusterSeries:
                     points[point.number][broker] = point
         recorded_samples = max(each.recorded_samples for each in self.replies.values())
         self.first_start_ms = None if recorded_samples > call.count * call.resolution else self._find_first_start()
-        """The time of the cluster's very first broker start, when recording began. None if it is before the requested
-        range.
+        """The time at which the cluster's very first broker started, and so began to record metrics.
+
+        None if that was before the requested time range.
         """
         self._steps = list(self._make_steps(points.values()))
         if window_ms is not None:
@@ -126,9 +128,9 @@ class ClusterSeries:
     def _is_joining(self, broker: int, at_ms: int, *, has_point: bool) -> bool:
         """Whether `broker` is new, and joins the cluster during the time step that begins at `at_ms`.
 
-        The broker's first start ever must fall into the step, with no restart in the same step. A broker registers
-        shortly before it begins to record data. So if it has no data for the step (`has_point` is False), a first start
-        shortly after the step counts too.
+        This is the case if the broker started for the very first time during the step, and did not restart in it. A
+        broker registers shortly before it begins to record data. So if it has no data for the step (`has_point` is
+        False), a first start shortly after the step counts too.
         """
         if (reply := self.replies.get(broker)) is None or not reply.starts_ms:
             return False
@@ -141,7 +143,7 @@ class ClusterSeries:
         return broker not in self.replies or at_ms <= self.replies[broker].intact_since_ms
 
     def list_starts(self) -> list[tuple[int, int]]:
-        """Returns the broker starts within the series, as sorted (time, broker id) pairs."""
+        """Returns the broker starts within the time range of the series, as sorted (time, broker id) pairs."""
         starts = [(at_ms, broker) for broker, reply in self.replies.items() for at_ms in reply.starts_ms]
         return sorted(each for each in starts if self.times_ms.start <= each[0] < self.times_ms.stop)
 
@@ -152,7 +154,7 @@ class ClusterSeries:
         return [each.down_brokers for each in self._steps]
 
     def list_recorded(self) -> list[bool]:
-        """Returns for each point whether any broker has recorded it."""
+        """Returns one flag per data point of the series: whether any broker has recorded metrics for that time."""
         return [bool(each.points) for each in self._steps]
 
     # Topics.
@@ -236,7 +238,7 @@ class ClusterSeries:
         return found
 
     def _merge_lags(self, step: _Step) -> dict[str, float]:
-        """Returns each group's lag at one point.
+        """Returns each group's lag in one time step, by group id.
 
         A group that moved between coordinators counts once, with its higher lag.
         """
@@ -273,7 +275,7 @@ class ClusterSeries:
         return series
 
     def find_registered_brokers(self) -> set[int]:
-        """Returns the brokers that were registered at the newest points, whether or not they are running."""
+        """Returns the registered brokers, even those that are down, according to each reply's newest data point."""
         return {broker for each in self.replies.values() if each.points for broker in each.points[-1].brokers}
 
 

@@ -12,7 +12,7 @@ VOTERS_FOR_ONE_FAILURE: Final = 3
 
 
 def find_critical_machines(machines: Mapping[int, Machine], voters: Collection[int]) -> dict[Machine, list[int]]:
-    """Returns the machines whose loss would cost the quorum its majority, each with the voters that run on it."""
+    """Returns each machine whose loss would leave the quorum without a majority, with the voters that run on it."""
     everyone = frozenset(voters)
     healthy = Liveness(everyone, everyone, frozenset(), everyone)
     groups = group_by_machine({each: machines.get(each, each) for each in voters})

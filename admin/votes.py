@@ -1,7 +1,7 @@
 """The voters of the controller quorum, and safety checks for changing them.
 
-A voter is a controller id with a directory id. A controller that returns with an empty disk has a new directory id, so
-it is an observer while its lost directory still counts as a voter.
+A voter is a controller id with a directory id. A controller that returns with an empty disk has a new directory id. It
+is therefore only an observer, and the quorum still lists its old directory id as a voter.
 """
 
 from __future__ import annotations
@@ -41,9 +41,9 @@ class VoterStatus(NamedTuple):
     def back(self) -> list[VoterKey]:
         """The controllers that are running again with a new disk, but are not voters yet.
 
-        Such a controller is an observer, while the voter with its node id and old directory id is down or lagging. If
-        that voter is healthy, the observer is left out. It is then an old machine that was replaced, which the quorum
-        keeps listing for five minutes.
+        The quorum lists such a controller twice: as an observer, and under its old directory id as a voter that is down
+        or lagging. If the voter with the same node id is healthy, the observer is left out. That observer is an old
+        machine that was replaced, and the quorum keeps listing it for five minutes.
         """
         return sorted(each for each in self.observers if each.id in self.silent)
 
@@ -58,7 +58,7 @@ class VoterStatus(NamedTuple):
         """Checks that the controller `new` can become a voter now.
 
         Raises UnreachableError if it has not caught up yet. An existing voter with the same node id has to be removed
-        first. Raises ClientError if the quorum would lose its majority by that.
+        first. Raises ClientError if that removal would cost the quorum its majority.
         """
         if new not in self.caught_up:
             raise UnreachableError(f"Controller {new.id} has not caught up with the quorum: is it running?")
@@ -66,7 +66,10 @@ class VoterStatus(NamedTuple):
             self.check_majority(without=new.id)
 
     def check_majority(self, without: int) -> None:
-        """Checks that the quorum would keep its majority without this voter. Raises ClientError if not."""
+        """Checks that the quorum would keep its majority if the voter with the node id `without` were removed.
+
+        Raises ClientError if not.
+        """
         left = self.voters.keys() - {without}
         if not left:
             raise ClientError(f"Controller {without} is the only voter")
@@ -118,8 +121,8 @@ def votes_of(client: Client) -> VoterStatus:
 def remove_vote(client: Client, node: int, votes: VoterStatus | None = None) -> None:
     """Removes a node from the voters. Raises ClientError if the quorum would lose its majority.
 
-    The check needs the voters' current state, and fetches it by default. Pass `votes` only if you have just fetched it,
-    not from before a prompt or a replica move.
+    The check needs the voters' current state, and fetches it by default. Pass `votes` only if you have just fetched it.
+    Never pass a status from before a prompt or a replica move.
     """
     votes = votes or observe_votes(client)
     if node in votes.voters:
@@ -132,12 +135,15 @@ def remove_vote(client: Client, node: int, votes: VoterStatus | None = None) -> 
 
 
 def give_vote(client: Client, new: Controller) -> None:
-    """Adds a controller to the quorum's voters once it has caught up. It replaces any voter with the same node id."""
+    """Waits until a controller has caught up, and makes it a voter. It replaces any voter with the same node id."""
     client.retry(lambda: _add_voter(client, new))
 
 
 def _add_voter(client: Client, new: Controller) -> None:
-    """Adds a voter, first removing any old voter with its id. Raises UnreachableError if a retry may succeed."""
+    """Adds a voter, first removing any old voter with the same node id.
+
+    Raises UnreachableError if a retry may succeed.
+    """
     votes = votes_of(client)
     old = votes.voters.get(new.id)
     if old == new.seat:

@@ -14,7 +14,10 @@ from client.log_dirs import Directory
 PARTITIONS_MAX: Final = 200
 """The most partitions in one batch of moves. This limits the controller's work and the throttle settings' length."""
 SMALL_BYTES: Final = 1_000_000
-"""Partitions below this size do not count towards a broker's limit of moves, because one fetch copies them."""
+"""Moves of partitions below this size do not count towards a broker's limit of concurrent moves.
+
+One fetch is enough to copy such a partition.
+"""
 
 
 @dataclass(eq=False)

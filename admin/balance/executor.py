@@ -1,8 +1,8 @@
 """Executes the plan of a rebalance or a decommission, in batches and under a throttle.
 
-It stores nothing: after an interruption the cluster finishes the current batch, and the next run plans from the state
-that it finds. Before each batch, it waits until no other move is running. It skips a planned move if the partition has
-changed since planning.
+The executor stores nothing. After an interruption, the cluster finishes the current batch, and the next run plans from
+the cluster's state at that time. Before each batch, the executor waits until no other move is running. It skips a
+planned move if the partition has changed since planning.
 """
 
 from __future__ import annotations
@@ -33,11 +33,14 @@ T = TypeVar("T")
 
 POLL_S: Final = 1.0
 ROUNDS_MAX: Final = 10
-"""The most times that a command plans again because the cluster has changed meanwhile."""
+"""The most times that `rebalance` or `decommission` makes a new plan because the cluster changed during the moves."""
 PROPAGATION_S: Final = 15.0
 """How long the brokers may take to report the result of a move."""
 DELETION_S: Final = 120.0
-"""How long to wait for the space of moved replicas. Brokers delete them after file.delete.delay.ms, 60 s by default."""
+"""How long to wait for disk space to be freed after moves.
+
+Brokers delete the old replicas after file.delete.delay.ms, 60 s by default.
+"""
 _CANNOT_RELOCATE: Final = (ErrorCode.INVALID_TOPIC_EXCEPTION, ErrorCode.POLICY_VIOLATION)
 """The errors with which a broker refuses to move a replica between its log directories.
 
@@ -60,7 +63,10 @@ class Reporter(NamedTuple):
 
 
 def retry(client: Client, attempt: Callable[[], T]) -> T:
-    """Repeats an idempotent step, also if the controller fails or a topic is deleted between its requests."""
+    """Calls the idempotent `attempt`, and retries it after retriable errors.
+
+    These include a timeout of the controller, and an unknown topic, since a topic can be deleted between two requests.
+    """
 
     def wrapped() -> T:
         try:
@@ -176,8 +182,8 @@ class Executor:
     def _next_batch(self, moves: Moves) -> Moves:
         """Returns the next moves that fit on the disks, and waits for space if there are none. Raises MoveError.
 
-        While moves run, a disk may exceed the configured usage limit by half of the remaining space. For example, with
-        a limit of 80%, it may fill up to 90%.
+        While moves run, a disk may exceed the configured usage limit by half of the space above that limit. For
+        example, with a limit of 80%, it may fill up to 90%.
         """
         until = time.monotonic() + DELETION_S
         limit = (1 + self._max_disk_usage) / 2
@@ -200,7 +206,10 @@ class Executor:
             time.sleep(POLL_S)
 
     def _run_batch(self, batch: Moves) -> Moves:
-        """Throttles and starts a batch of moves, waits for them, and returns the moves that were made."""
+        """Throttles and starts a batch of moves, waits for them, and elects the preferred leaders.
+
+        Returns the moves that were made.
+        """
         client, rate = self._client, self._rate
         if rate is not None:
             for broker in retry(client, lambda: throttle.add(client, batch, rate)) - self._warned:
@@ -243,8 +252,8 @@ class Executor:
     def _verify(self, moves: Moves) -> None:
         """Checks that the finished moves have put the replicas where they were planned, and raises MoveError if not.
 
-        A mismatch means that somebody else has cancelled or replaced the move. It is not retried, because that would
-        undo their change.
+        A mismatch means that somebody else has cancelled or replaced the move. The move is not retried, because a retry
+        would undo that person's change.
         """
         until = time.monotonic() + PROPAGATION_S
         relocated = [name for name, move in moves.items() if move.relocated]
@@ -264,7 +273,10 @@ class Executor:
             time.sleep(POLL_S / 5)
 
     def _elect(self, partitions: Collection[TopicPartition]) -> None:
-        """Elects the preferred leaders. A replica that cannot lead yet is left to the periodic election."""
+        """Elects the preferred leaders.
+
+        If one cannot lead yet, the controller's periodic election will elect it later.
+        """
         client = self._client
         _, refused = retry(client, lambda: elect_leaders(client, partitions)) if partitions else ([], {})
         for name, error in refused.items():

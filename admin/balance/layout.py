@@ -25,7 +25,7 @@ class LogDir(NamedTuple):
     is_full: bool = False
     """Whether the directory rejects writes for lack of space.
 
-    If so, `free_bytes` is negative. It then also accounts for the data that the directory's replicas must fetch to
+    If so, `free_bytes` is negative, and is further reduced by the data that the directory's replicas must fetch to
     catch up.
     """
 
@@ -54,7 +54,7 @@ class Broker(NamedTuple):
 class Partition(NamedTuple):
     replicas: Sequence[int]
     directories: Mapping[int, str]
-    """The log directory of each replica, by broker id, as far as the brokers report it."""
+    """The log directory of each replica, by broker id. A replica that its broker does not report has no entry."""
     size: int
     """The size of the partition's largest replica, in bytes."""
     leader: int | None
@@ -83,7 +83,7 @@ class Move(NamedTuple):
     before: list[int]
     after: list[int]
     size: int
-    """The bytes of one replica."""
+    """The size of one replica of the partition, in bytes."""
     directories: Mapping[int, str] = {}
     """The target log directory by broker id, for each replica that is added or changes its directory."""
 
@@ -93,7 +93,7 @@ class Move(NamedTuple):
 
     @property
     def relocated(self) -> list[int]:
-        """The brokers that move their replica to another of their log directories."""
+        """The brokers on which the partition's replica moves from one log directory to another."""
         return [broker for broker in self.directories if broker in self.before]
 
     @property
@@ -117,7 +117,7 @@ class Load:
 
 
 def broker_loads(layout: Layout) -> dict[int, Load]:
-    """Returns the load of each broker that is registered or has a replica."""
+    """Returns the load (bytes, replicas and leaders) of each broker that is registered or has a replica."""
     loads = {broker: Load() for broker in layout.brokers}
     for partition in layout.partitions.values():
         for broker in partition.replicas:
@@ -129,7 +129,7 @@ def broker_loads(layout: Layout) -> dict[int, Load]:
 
 
 def directory_loads(layout: Layout) -> dict[tuple[int, str], Load]:
-    """Returns the load of each log directory, by its broker and path."""
+    """Returns the load of each log directory, keyed by (broker id, path)."""
     loads = {(broker, path): Load() for broker, each in layout.brokers.items() for path in each.directories}
     for partition in layout.partitions.values():
         for broker, path in partition.directories.items():
@@ -160,7 +160,7 @@ def pin(layout: Layout, partitions: Collection[TopicPartition]) -> Layout:
 def cordon(layout: Layout, brokers: Collection[int], directory: str | None = None) -> Layout:
     """Returns the layout with the log directories of `brokers` cordoned, so that they get no new replicas.
 
-    If `directory` is given, only that one is cordoned.
+    If `directory` is given, only the log directory with that path is cordoned.
     """
     changed = dict(layout.brokers)
     for broker in changed.keys() & brokers:
@@ -173,7 +173,7 @@ def cordon(layout: Layout, brokers: Collection[int], directory: str | None = Non
 
 
 def apply_moves(layout: Layout, moves: Moves) -> Layout:
-    """Returns the layout after the moves, with their preferred leaders elected."""
+    """Returns the layout as it will be after the moves and the preferred leader elections that follow them."""
     partitions = dict(layout.partitions)
     for name, move in moves.items():
         old = partitions[name]

@@ -1,7 +1,7 @@
 """Evens out the preferred leaders, within each topic and then overall, by reordering replica lists. No data moves.
 
 A broker with too many leaderships may share no partition with a broker that has too few. So a breadth-first search
-finds a chain of brokers in which each passes one leadership to the next.
+finds a chain of brokers in which each broker passes one leadership to the next.
 """
 
 from __future__ import annotations
@@ -75,14 +75,14 @@ class _Search:
     ) -> None:
         """Prepares a search that evens out how many of the `partitions` each broker leads.
 
-        `counts` has these numbers, by broker id. `totals` has each broker's number of leaderships in all topics, and is
-        used to break ties.
+        `counts` has the current number for each broker id. `totals` has each broker's number of leaderships in all
+        topics, and is used to break ties.
         """
         self._replicas, self._counts, self._totals, self._is_allowed = replicas, counts, totals, is_allowed
         self._shared: defaultdict[int, defaultdict[int, dict[int, None]]] = defaultdict(lambda: defaultdict(dict))
         """The partitions that two brokers share.
 
-        `_shared[a][b]` has those with preferred leader `a` and follower `b`.
+        `_shared[a][b]` has the partitions with preferred leader `a` and follower `b`.
         """
         for partition in partitions:
             self._index(partition)

@@ -26,7 +26,7 @@ class Observation(NamedTuple):
     running: Moves
     """The moves in progress, including the ones of other tools."""
     out_of_sync: set[TopicPartition]
-    """The partitions with an out-of-sync replica, unless a full disk is the reason."""
+    """The partitions with an out-of-sync replica. Replicas on a full disk are ignored."""
     hidden_topics: set[str]
     """The topics that have replicas on the brokers' disks, but are missing from the Metadata response.
 
@@ -104,7 +104,7 @@ def all_directories(
 
 
 def free_bytes(directory: Directory, max_disk_usage: float) -> float:
-    """Returns the bytes that a directory can take before its disk reaches the limit."""
+    """Returns how many more bytes a log directory can store before its disk's usage reaches `max_disk_usage`."""
     if directory.total_bytes is None or directory.usable_bytes is None:
         return math.inf
     return directory.usable_bytes - int(directory.total_bytes * (1 - max_disk_usage))

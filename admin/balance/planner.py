@@ -1,8 +1,9 @@
 """Plans a rebalance or a decommission. Pure and deterministic.
 
 Every plan keeps the replication factors, spreads each partition over at least as many machines and racks as before
-(unless one goes away), and adds nothing to a disk that would then be above its limit. The search may move a replica
-several times, but the plan has only the net change, so no replica is copied twice.
+(unless a machine or rack is being removed), and never puts a replica on a disk that would then exceed its usage limit.
+While searching, the planner may move a replica several times, but the plan has only the net change, so no replica is
+copied twice.
 
 A plan may copy more data than is needed to even out the bytes, because it also spreads topics, and respects racks and
 log directories. Differences below 1 MB do not count.
@@ -30,8 +31,8 @@ The planner evens out the number of such partitions, and ignores their bytes.
 def plan_rebalance(layout: Layout, tolerance: float = TOLERANCE) -> Moves:
     """Returns the moves that spread replicas over machines and racks, and even out bytes, replicas and leaders.
 
-    The first step moves replicas off full disks. The later steps skip a partition that is pinned, or that has a replica
-    in a cordoned, offline or full log directory.
+    The first step moves replicas off full disks. The later steps skip a partition that is marked `is_pinned`, or that
+    has a replica in a cordoned, offline or full log directory.
     """
     planner = _Planner(layout, tolerance)
     planner.relieve_full_disks()
@@ -101,7 +102,10 @@ def _why_unusable(broker: Broker) -> str:
 
 
 class _Planner:
-    """The replica assignment that a plan changes step by step. Partitions are referred to by index, smallest first."""
+    """The replica assignment that a plan changes step by step.
+
+    Partitions are referred to by their index in a list that is sorted by size, smallest first.
+    """
 
     def __init__(self, layout: Layout, tolerance: float, leaving: Collection[int] = ()) -> None:
         self._layout, self._tolerance, self._leaving = layout, tolerance, leaving
@@ -174,7 +178,7 @@ class _Planner:
     # Balancing.
 
     def spread(self, changeable: Iterable[int]) -> bool:
-        """Moves replicas apart if they belong to one partition and share a machine or rack.
+        """If two replicas of a partition share a machine or rack, moves one of them to another broker.
 
         Returns whether any replica moved.
         """
@@ -221,8 +225,8 @@ class _Planner:
     def _free_weights(self) -> list[float]:
         """Returns each broker's free bytes, counting the space of its very small replicas as free.
 
-        The planner does not count these replicas as used space either. Moving one therefore changes neither number, and
-        the brokers' target sizes stay the same.
+        The planner also leaves these replicas out of a broker's used bytes. So moving a very small replica changes
+        neither the free nor the used bytes, and the brokers' target sizes stay the same.
         """
         free = {broker: sum(paths.values()) for broker, paths in self._free.items()}
         for partition, weight in enumerate(self._weights):
@@ -283,7 +287,7 @@ class _Planner:
     # Full disks.
 
     def relieve_full_disks(self) -> None:
-        """Moves replicas off each full disk, the largest first, until it is within its limit."""
+        """Moves replicas off each full disk, largest replica first, until the disk is within its usage limit."""
         free = {
             (broker, path): each.free_bytes
             for broker, found in sorted(self._layout.brokers.items())
@@ -309,9 +313,10 @@ class _Planner:
         return bool(targets)
 
     def demote_full_replicas(self) -> None:
-        """Changes the preferred leader of each moved partition if that leader's disk is full.
+        """Gives a moved partition another preferred leader if the current one has a full disk.
 
-        Each move ends with a preferred leader election. A leader with a full disk would then reject writes.
+        Each move ends with a preferred leader election. Without this change, the election would choose a broker that
+        rejects writes.
         """
         for partition, replicas in enumerate(self._replicas):
             is_moved = self.is_reassigned(partition) or self._paths[partition] != self.partitions[partition].directories
@@ -323,7 +328,10 @@ class _Planner:
     # Emptying.
 
     def relocate(self, partition: int, broker: int) -> bool:
-        """Moves a replica to another directory of its broker, if that is possible."""
+        """Moves the partition's replica on `broker` to another log directory of that broker.
+
+        Returns False if it cannot.
+        """
         is_possible = (
             broker in self._free and self._can_relocate(partition, broker) and self._has_space(partition, broker)
         )
@@ -332,9 +340,9 @@ class _Planner:
         return is_possible
 
     def replace(self, partition: int, sources: list[int]) -> None:
-        """Moves the replicas on `sources` to the least loaded brokers, keeping their spread over machines and racks.
+        """Moves the partition's replicas from the brokers `sources` to the least loaded brokers.
 
-        Raises PlanError.
+        The replicas stay spread over machines and racks. Raises PlanError.
         """
         name, old = self._names[partition], self.partitions[partition]
         others = [each for each in self._brokers if each not in old.replicas]

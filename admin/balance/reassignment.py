@@ -1,11 +1,12 @@
 """Plans a reassignment that spreads all replicas evenly over the given brokers and moves as few as possible.
 
-Replicas that must move go to the brokers with the fewest. Then further replicas move from the fullest brokers to the
-emptiest. A partition's replicas stay on different machines and racks where possible. Finally, replica lists are
+Replicas that must move go to the brokers with the fewest replicas. Then further replicas move from the fullest brokers
+to the emptiest. A partition's replicas stay on different machines and racks where possible. Finally, replica lists are
 reordered to balance the preferred leaders, which moves no data.
 
-Pure. It balances the number of replicas, not their size, and is the only planner that changes replication factors.
-`planner.py` plans by size, and gives other plans even for partitions of equal size.
+This module is pure. It balances the number of replicas, not their size, and is the only planner that changes
+replication factors. `planner.py` plans by size, and its plans differ from this module's even if all partitions have the
+same size.
 """
 
 from __future__ import annotations
@@ -77,7 +78,10 @@ class _Planner:
             self._add(partition, broker)
 
     def fill(self, partition: TopicPartition) -> None:
-        """Assigns each missing replica to the least loaded broker, preferring an unused machine and rack."""
+        """Assigns each missing replica to the least loaded broker.
+
+        It prefers a machine and a rack that the partition does not use yet.
+        """
         replicas = self.assignment[partition]
         while _HOLE in replicas:
             taken = [broker for broker in replicas if broker != _HOLE]
@@ -119,7 +123,10 @@ class _Planner:
                     has_changed = True
 
     def _move_one(self, source: int, target: int) -> bool:
-        """Moves one replica from `source` to `target`, if possible, preferring topics that the target has few of."""
+        """Moves one replica from the broker `source` to the broker `target`. Returns False if none can move.
+
+        It prefers a topic of which `target` has few replicas compared with `source`.
+        """
         held = self._held[source]
         for topic in sorted(held, key=lambda topic: self._count(target, topic) - len(held[topic])):
             for partition in held[topic]:

@@ -2,7 +2,7 @@
 
 Three things are evened out. In order of priority, they are the bytes per bin, each topic's replica count per bin, and
 the total replica count per bin. Each step improves one goal and worsens none of a higher priority, so the search ends,
-and a second search finds nothing. The goals are tried in another order, bytes last, because even counts usually bring
+and a second search finds nothing. Despite their priority, the bytes are tried last, because even counts usually bring
 even bytes with them.
 
 Each bin has a target size with a tolerance band around it. The byte imbalance is the sum of the bins' squared distances
@@ -84,7 +84,10 @@ class ReplicaBalancer:
         self._steps = 0
 
     def run(self) -> bool:
-        """Moves replicas until no goal can be improved, and returns whether any moved."""
+        """Moves replicas until neither bytes nor replica counts can be made more even.
+
+        Returns whether any replica moved.
+        """
         while True:
             steps = self._steps
             for topic in self._topic_order:
@@ -162,8 +165,8 @@ class ReplicaBalancer:
         """Moves up to `most` of the `candidates` from the broker or directory `source` to `target`. Returns how many
         moved.
 
-        It prefers replicas whose size is near the byte difference divided by the replica count difference. Moving these
-        evens out bytes and counts together.
+        It prefers replicas of a size that evens out bytes and replica counts together. For example, if `source` has 6
+        GB and 3 replicas more than `target`, it prefers replicas of about 2 GB.
         """
         ideal = (self._excess[source] - self._excess[target]) / max(self._counts[source] - self._counts[target], 1)
         largest = self._allowed_bytes(source, target)
@@ -302,7 +305,7 @@ class ReplicaBalancer:
 def allowed_difference(total: int, bins: int, tolerance: float) -> int:
     """Returns the largest acceptable difference between two brokers' or directories' numbers of replicas or leaders.
 
-    It is the mean, `total / bins`, times `tolerance`, but at least 1.
+    The result is `tolerance` times the mean (`total / bins`), but at least 1.
     """
     return max(int(tolerance * total / bins), 1)
 

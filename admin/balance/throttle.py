@@ -1,13 +1,13 @@
 """Replication throttles for a reassignment. Counterpart: the throttles of ReassignPartitionsCommand.
 
-A throttle consists of throttled replica lists on topics, and rates on brokers. Our lists are marked as belonging to a
-reassignment, and show which brokers were given a rate (`protocol/throttled_replicas.py`). A Barnabas controller removes
-lists and rates when the moves end. This module removes them for Apache Kafka, and for moves that never started. It
-never touches other throttles.
+A throttle consists of throttled replica lists on topics, and rates on brokers. The lists that this module sets contain
+a marker, which says that they belong to a reassignment. They also show which brokers were given a rate
+(`protocol/throttled_replicas.py`). A Barnabas controller removes lists and rates when the moves end. This module
+removes them itself if the cluster is Apache Kafka, or if the moves never started. It never touches other throttles.
 
-`rebalance` and `decommission` also mark each rate, by giving it fixed last four digits. So a later run can recognize
-and remove a rate that has no list. That applies to the rate for moves between directories, and to the rates of a broker
-that was down during the cleanup.
+`rebalance` and `decommission` also mark each rate, by ending the number with four fixed digits. So a later run can
+recognize and remove a rate even if no list points to it. This is needed for the rate for moves between directories, and
+for the rates of a broker that was down during the cleanup.
 """
 
 from __future__ import annotations
@@ -54,8 +54,8 @@ _RATE_MARK: Final = 7_613
 def _is_of(lists: ThrottledReplicas, copies: Copies) -> bool:
     """Whether a topic's lists of throttled replicas were set by a reassignment tool, rather than by hand.
 
-    Barnabas adds a marker to its lists. Kafka's tool adds none, so unmarked lists count too if they contain every
-    source and target replica in `copies`.
+    Barnabas adds a marker to its lists. Kafka's tool adds none, so the result is also True for unmarked lists that
+    contain every source and target replica in `copies`.
     """
     return lists.is_marked or (
         bool(copies)
@@ -68,7 +68,7 @@ def _is_of(lists: ThrottledReplicas, copies: Copies) -> bool:
 
 
 def set_rate(client: Client, copies: Copies, rate: int) -> None:
-    """Limits each participating broker to `rate` bytes per second."""
+    """Throttles a reassignment's `copies` to `rate` bytes per second, on each sending and receiving broker."""
     copies = {partition: both for partition, both in copies.items() if both[1]}
     topics = {partition.topic for partition in copies}
     there = client.retry(client.view).nodes
@@ -86,7 +86,7 @@ def set_rates(client: Client, brokers: Collection[int], keys: Sequence[str], rat
 def marked_rate(rate: int) -> int:
     """Rounds a throttle rate down so that it ends in four fixed digits.
 
-    Later runs recognize these digits, and so can tell the rate from one that a user has set.
+    By these digits, a later `rebalance` or `decommission` can distinguish the rate from one that a user has set.
     """
     return rate - (rate - _RATE_MARK) % _RATE_MODULUS
 
@@ -94,8 +94,8 @@ def marked_rate(rate: int) -> int:
 def add(client: Client, moves: Moves, rate: int) -> set[int]:
     """Throttles the moves to `rate` bytes per second. Safe to repeat.
 
-    Throttle settings that a user has made are not changed. Returns the brokers that keep a user's rate for that reason.
-    Raises UnreachableError if the call must be retried.
+    Throttle settings that a user has made are not changed. Returns the brokers on which a user's rate therefore applies
+    instead of `rate`. Raises UnreachableError if the call must be retried.
     """
     topics = {name.topic for name, move in moves.items() if move.added}.intersection(topic_names(client))
     topics -= topics_with_own_lists(client, topics)
@@ -178,7 +178,7 @@ def remove_lists(client: Client, topics: Collection[str]) -> None:
 
 
 def _check_free(client: Client, topics: Collection[str], brokers: Sequence[int]) -> None:
-    """Checks that no throttle is set on these topics and brokers, as it would be overwritten. Raises ClientError."""
+    """Raises ClientError if any of these topics or brokers already has a throttle, which a new one would overwrite."""
     kind, name, keys = "", "", RATES
     for topic in _lists(client, topics):
         kind, name, keys = "topic", topic, REPLICAS
@@ -250,7 +250,7 @@ def _unneeded_throttles(
 
 
 def why_left(broker: int) -> str:
-    """Returns the message for the user that a broker's throttle could not be removed, because the broker is down."""
+    """Returns a message which tells the user that a broker keeps its throttle because the broker is down."""
     unset = command("config", "unset", "broker", str(broker), *RATES)
     return f"it is offline, and keeps its throttle. Remove that once it is back: {unset}"
 

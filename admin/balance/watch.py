@@ -1,7 +1,7 @@
-"""Decides when `cluster rebalance --watch` acts, so that it does not oscillate. Pure.
+"""Decides when `cluster rebalance --watch` acts, so that replicas do not move back and forth. Pure.
 
-It acts only if three checks in a row find something to move. After a partition has moved, it leaves that partition
-alone for the next 60 checks. It pauses while a broker is down or other moves are running.
+The command acts only if three periodic checks in a row find something to move. A partition that has moved is left alone
+for the next 60 checks. The command pauses while a broker is down or other moves are running.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ CHECKS: Final = 3
 One check is not enough, because sizes jump whenever retention deletes a segment.
 """
 COOLDOWN_CHECKS: Final = 60
-"""The number of checks for which a partition is not moved again after it was copied."""
+"""After `rebalance --watch` has copied a partition, it does not move that partition for this many periodic checks."""
 
 
 class WatchPolicy:

@@ -1,4 +1,4 @@
-"""Reads the dead letters of a share group, and keeps track of the ones that were replayed.
+"""Reads the dead letters of a share group, and keeps track of the ones that were replayed (sent to their source again).
 
 The replay progress is stored in a compacted topic. Committed offsets would not do, because they expire and cannot
 describe a range of time. The key of a progress record is a group and a partition of a dead letter topic, and its value
@@ -78,7 +78,7 @@ def parse_letter(group: str, partition: TopicPartition, record: Record) -> DeadL
 
 
 class OffsetRanges:
-    """A set of offsets, as sorted half-open ranges that do not touch."""
+    """A set of offsets, stored as sorted half-open ranges. Overlapping and adjacent ranges are merged."""
 
     def __init__(self, ranges: Sequence[tuple[int, int]] = ()) -> None:
         self.ranges = list(ranges)
@@ -107,8 +107,8 @@ class _Progress(msgspec.Struct):
     newest_ms: int = -1
     """The highest timestamp among the dead letters that have been read.
 
-    After a log truncation, a new dead letter can get an offset that `ranges` already marks as replayed. Its later
-    timestamp shows that it still needs a replay.
+    After a log truncation, a new dead letter can get an offset that `ranges` already marks as replayed. Its timestamp
+    is then later than this one, which shows that it still needs a replay.
     """
 
 
@@ -150,19 +150,22 @@ class DeadLetterQueue:
         self.done = {each: OffsetRanges() for each in self.offsets}
         """For each partition, the offsets that need no replay.
 
-        They were already replayed, or do not hold a dead letter of this group.
+        The record at such an offset was already replayed, or is not a dead letter of this group.
         """
         self._newest_ms = dict.fromkeys(self.offsets, -1)
         self._topic_id = _topic_id(client, name)
         self._own_topic = name_progress_topic(group)
         self._progress_topics = [PROGRESS_TOPIC, self._own_topic]
-        """The progress topics still in use. A topic is dropped from this list when the user is denied access to it."""
+        """The replay progress topics that this object uses.
+
+        A topic is dropped from the list if access to it is denied.
+        """
         self._stored: dict[str, dict[TopicPartition, _Progress]] = {}
         """The replay progress that was loaded at the start, for each progress topic that exists."""
         self._use_progress_topics(self._load_progress)
 
     def unfinished(self) -> Iterator[DeadLetter]:
-        """Yields the group's letters that have not been replayed, by partition and offset."""
+        """Yields the group's dead letters that have not been replayed, ordered by partition and offset."""
         for partition, offsets in self.offsets.items():
             done = self.done[partition]
             for gap in list(done.gaps(offsets.start, offsets.stop)):
@@ -178,7 +181,7 @@ class DeadLetterQueue:
                         yield letter
 
     def newest(self, count: int) -> list[DeadLetter]:
-        """Returns the group's letters among the last `count` records of each partition, newest first."""
+        """Returns the group's dead letters among the last `count` records of each partition, newest first."""
         found = (
             parse_letter(self.group, partition, record)
             for partition, offsets in self.offsets.items()
@@ -187,7 +190,10 @@ class DeadLetterQueue:
         return sorted(filter(None, found), key=lambda each: (each.record.timestamp, each.record.offset), reverse=True)
 
     def _key(self, partition: TopicPartition) -> bytes:
-        """Returns the key of a partition's progress record. It has the topic id, so a recreated topic starts afresh."""
+        """Returns the key of the record that stores the replay progress of one partition of the dead letter topic.
+
+        The key contains the topic id, so a recreated dead letter topic starts without progress.
+        """
         return f"{self._topic_id}:{partition.partition}:{self.group}".encode("utf-8", "surrogateescape")
 
     def _use_progress_topics(self, use: Callable[[str], None]) -> None:

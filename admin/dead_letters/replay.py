@@ -1,8 +1,8 @@
 """Sends dead letters back to their source topics, at least once.
 
 A replayed record is a new record in the source partition. It has the original key, value and headers, and the current
-time as its timestamp. The progress is saved after each chunk, so only an interrupted run, or two at the same time, can
-send a letter twice.
+time as its timestamp. The progress is saved after each chunk of dead letters. So a dead letter is sent twice only if a
+run is interrupted, or if two runs overlap.
 """
 
 from __future__ import annotations
@@ -73,7 +73,7 @@ class Replay:
     ) -> None:
         """Prepares the replay of the dead letters written within `times`.
 
-        `chosen` limits it to these (partition, offset) pairs of the dead letter topic. None selects all.
+        `chosen` limits the replay to these (partition, offset) pairs of the dead letter topic. None selects all.
         """
         self._chosen = chosen
         self._queue = queue
@@ -147,11 +147,13 @@ class Replay:
 
 
 def _choose(letter: DeadLetter, original: Record | None) -> tuple[Origin | None, NewRecord | None]:
-    """Chooses the record to send for a dead letter. Returns where it comes from and the record, or (None, None).
+    """Chooses the record to send for a dead letter.
 
-    The first choice is `original`, the record that is now at the failed offset. But after a log truncation or in a
-    recreated topic, that can be an unrelated record. The second choice is the copy inside the dead letter, if it has
-    one.
+    Returns (the record's origin, the record), or (None, None) if there is nothing to send.
+
+    The first choice is `original`, the record that the source partition now has at the offset of the failed record. But
+    after a log truncation or in a recreated topic, that can be an unrelated record. The second choice is the copy
+    inside the dead letter, if there is one.
     """
     copy, partition = letter.record, letter.source.partition
     if original is not None:

@@ -23,15 +23,18 @@ _POLICY = "cleanup.policy"
 class DeadLetterTopic(msgspec.Struct, kw_only=True):
     topic: str
     obstacle: str | None = None
-    """If the dead letter topic cannot be used, the reason. Failed records are then archived without a dead letter."""
+    """If the dead letter topic cannot be used, the reason.
+
+    The share group then archives failed records without a dead letter.
+    """
     has_leaders: bool = True
     refusal: str | None = None
-    """The reason why the topic could not be checked."""
+    """If the dead letter topic could not be checked, the reason."""
     is_compacted: bool = False
 
     @property
     def problem(self) -> str | None:
-        """The reason why all or some dead letters are lost."""
+        """The reason why all or some of the group's dead letters get lost, or None if no reason is known."""
         if self.obstacle is None and self.is_compacted:
             return (
                 f"topic {self.topic} has {_POLICY}=compact, so it refuses dead letters without a key and keeps only "
@@ -64,7 +67,7 @@ _UNCHANGED: Final = PlannedSettings()
 
 
 def topics_of_groups(client: Client, groups: Collection[str]) -> dict[str, str]:
-    """Returns the names of the dead letter topics, for the groups that have one."""
+    """Returns the name of each group's dead letter topic, by group id. Groups without one are left out."""
     described = describe_configs(client, [Resource(GROUP, each) for each in groups], keys=[TOPIC_NAME])
     return {group.name: name for group, entries in described.items() if (name := _values(entries).get(TOPIC_NAME))}
 

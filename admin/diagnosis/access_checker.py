@@ -1,7 +1,7 @@
 """Checks each node of a `barnabas init` cluster at the addresses that applications use, without writing records.
 
-A separate check is needed because the administrator's own connection uses another port and a certificate. That
-connection can work while applications are locked out.
+A separate check is needed because the administrator's own connection uses another port and a certificate. The
+administrator's connection can work while applications are locked out.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ Frequent attempts would fill the node's log, and look like a locked-out applicat
 
 @dataclass
 class NodeHistory:
-    """The results of earlier checks of one node."""
+    """The results of earlier attempts to use one node's client listener and schema registry as an application does."""
 
     listener_worked_at: Address | None = None
     registry_worked_at: Address | None = None
@@ -59,8 +59,9 @@ class NodeHistory:
     def is_registry_due(self, status: RegistryStatus, now_s: float) -> bool:
         """Whether the node's schema registry should be checked now.
 
-        An idle registry is checked only rarely. But after a failure it is checked every time. Otherwise `doctor
-        --watch` would see the old failure for long enough to send an alert, even if the registry had recovered.
+        A registry whose process is not running is checked only rarely. But after a failure it is checked every time.
+        Otherwise `doctor --watch` would see the old failure for long enough to send an alert, even if the registry had
+        recovered.
         """
         if status.is_running or status.is_failing or (self.registry is not None and self.registry.is_problem):
             return True
@@ -89,7 +90,8 @@ class AccessChecker:
     def collect(self, snapshot: Snapshot, accesses: Mapping[int, ClientAccess | None], own: Outgoing) -> None:
         """Checks each broker's client listener and schema registry, and stores the results in the snapshot.
 
-        `accesses` has the results of `ask_access`, by broker. `own` provides the client's trust store.
+        `accesses` has the results of `ask_access`, by broker. `own` has the caller's security settings, which provide
+        the trust store.
         """
         for removed in self._histories.keys() - {each.id for each in snapshot.brokers}:
             del self._histories[removed]

@@ -1,4 +1,4 @@
-"""Single attempts to use a node as an application does: a login at its listener, and a request to its registry."""
+"""Single attempts to use a node as an application does: a login at its listener, and a schema registry request."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ REGISTRY_TIMEOUT_S: Final = 25.0
 def probe_listener(address: Address, security: Outgoing, via: Address | None = None) -> AccessProbe:
     """Connects and logs in to a client listener, and returns the outcome.
 
-    If `via` is given, it connects there, but still verifies the certificate for `address`.
+    If `via` is given, the connection goes to `via`, but the certificate must still be valid for `address`.
     """
     try:
         connected = open_connection(via or address, lambda: STEP_S)

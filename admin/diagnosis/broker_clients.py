@@ -1,8 +1,8 @@
 """Queries all brokers of a snapshot concurrently, each with its own client.
 
-An error is recorded only for that broker and that part of the snapshot. After a timeout, the broker is still asked for
-the other parts, because a hung disk blocks only some requests. But these requests get a short timeout, and cluster-wide
-requests go to another broker.
+An error affects only one broker and one part of the snapshot, such as the log directories. After a timeout, the broker
+is still asked for the other parts, because a hung disk blocks only some requests. But these requests get a short
+timeout, and cluster-wide requests go to another broker.
 """
 
 from __future__ import annotations
@@ -42,7 +42,10 @@ class BrokerClients:
         self._clients: dict[int, Client] = {}
         self._timed_out: set[int] = set()
         self.probed: dict[Address, Connection] = {}
-        """The connections left open by probes. Reusing them avoids another login."""
+        """The connections that were left open when the addresses were first probed.
+
+        Reusing them avoids another login.
+        """
 
     def __enter__(self) -> BrokerClients:
         return self

@@ -116,10 +116,10 @@ def _keep_unknown(broker: Broker, name: str, report: Report[Any]) -> Any:
 
 
 def _add_unknown_kind(broker: Broker, name: str, row: Any) -> bool:
-    """Handles a row of a broker's report that has a kind unknown to this release, by storing it in `broker` as a
-    generic problem.
+    """Stores a row of a broker's status report in `broker` as a generic problem.
 
-    Returns False if the row lacks even the fields for that.
+    This is for a row whose kind this release does not know. Returns False if the row lacks the fields that a generic
+    problem needs.
     """
     data = _format_json(row)
     try:

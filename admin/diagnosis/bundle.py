@@ -1,7 +1,7 @@
 """The contents of a support bundle: one function per file. Everything passes through the `Redactor`.
 
-User records are never read. Parts that grow with the cluster are limited, and the table of contents notes each limit
-that was reached.
+User records are never read. Contents that grow with the cluster have size limits. The bundle's table of contents notes
+each limit that was reached.
 """
 
 from __future__ import annotations
@@ -73,7 +73,7 @@ class Bundle:
         self._add(name, self.redactor.text(text).encode("utf-8", "backslashreplace"), what)
 
     def add_part(self, name: str, make: Callable[[], object], what: str) -> None:
-        """Adds the result of `make` to the bundle as a JSON file, or notes why it failed."""
+        """Adds the result of `make` to the bundle as a JSON file, or notes the error if `make` raises ClientError."""
         try:
             outcome = make()
         except ClientError as error:
@@ -81,7 +81,10 @@ class Bundle:
         self.add_outcome(name, outcome, what)
 
     def add_outcome(self, name: str, outcome: object, what: str) -> None:
-        """Adds a value to the bundle as a JSON file. For a ClientError, notes why the file is missing instead."""
+        """Adds a value to the bundle as a JSON file.
+
+        If the value is a ClientError, it adds no file and notes the error.
+        """
         if isinstance(outcome, ClientError):
             self.missing.append(f"{name}: {outcome}")
         else:
@@ -121,7 +124,7 @@ class Bundle:
 def fill_bundle(
     bundle: Bundle, collector: SnapshotCollector, settings: Settings, logs: Sequence[Path], properties: Sequence[Path]
 ) -> None:
-    """Adds all files to the bundle. The collector must have run."""
+    """Adds all files to the bundle. `collector.run` must have been called before."""
     # Properties come first, so that their secrets are known and are redacted in the other files.
     for path in properties:
         _add_properties(bundle, path)
@@ -346,7 +349,7 @@ def _last_bytes(packed: Iterable[bytes]) -> bytes:
 
 
 def _file_name(bundle: Bundle, path: Path) -> str:
-    """Returns a unique name in the bundle: the file's own, numbered if it is taken."""
+    """Returns a unique name for a file inside the bundle: the file's own name, with a number added if that is taken."""
     taken = {name.rpartition("/")[2] for name, _, _ in bundle.contents}
     name, number = path.name, 2
     while name in taken:

@@ -1,8 +1,9 @@
 """Collects a snapshot from a cluster, without changing or evaluating anything.
 
-The parts are independent: an error, an unsupported API or a timeout is recorded under the part's name, and the others
-continue. The brokers are independent in the same way (`broker_clients.py`), and unreachable brokers are skipped. The
-number of round trips does not grow with the number of partitions; work per transaction or group is limited.
+A snapshot has independent parts, such as the log directories and the groups. An error, an unsupported API or a timeout
+is recorded under the part's name, and the other parts are still collected. The brokers are independent in the same way
+(`broker_clients.py`), and unreachable brokers are skipped. The number of round trips does not grow with the number of
+partitions. The work for each transaction or group is limited.
 """
 
 from __future__ import annotations
@@ -122,8 +123,9 @@ class SnapshotCollector:
 
         `pages` are the HTTP addresses of nodes. `progress` is called with the number of completed steps, out of STEPS.
 
-        `is_bootstrap_generated` says that the `bootstrap` addresses come from `barnabas init`. They may then include
-        machines that were replaced, so it is enough that one address responds.
+        `is_bootstrap_generated` says that the `bootstrap` addresses come from `barnabas init`. Such addresses may
+        include machines that were replaced since. An address that does not respond is then not reported, as long as
+        another one responds.
         """
         self._is_bootstrap_generated = is_bootstrap_generated
         self._bootstrap = bootstrap
@@ -399,7 +401,10 @@ class SnapshotCollector:
                 self.snapshot.unknown[f"dead letter topic {name}"] = refusal
 
     def _begin_access_check(self, clients: BrokerClients, part: str) -> None:
-        """Starts checking client listeners and registries in the background, because logins take many round trips."""
+        """Starts checking the client listeners and schema registries.
+
+        The check runs in the background, because logins take many round trips.
+        """
         self._access_check = None
         if (access := self._access) is None:
             return

@@ -48,7 +48,10 @@ def list_replica_holders(snapshot: Snapshot) -> set[int]:
 
 
 def measure_silence_ms(snapshot: Snapshot, node: int) -> float | None:
-    """Returns the time since a node last fetched metadata: infinite if it never has, and None if that is unknown."""
+    """Returns the time since a node last fetched metadata from the active controller.
+
+    The result is infinite if the node has never fetched, and None if the time is unknown.
+    """
     quorum = snapshot.quorum
     fetched_ms = {each.id: each.last_fetch_ms for each in (*quorum.observers, *quorum.voters)} if quorum else {}
     if quorum is None or node not in fetched_ms or fetched_ms.get(quorum.leader, -1) < 0:

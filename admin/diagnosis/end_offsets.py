@@ -1,13 +1,14 @@
 """Finds unusable logs and open transactions from the end offsets of all partitions, with as few lookups as possible.
 
-Each check asks the leaders for all high watermarks once. A storage error shows an unusable log. A last stable offset
-below the high watermark shows an open transaction.
+Each run of `doctor`'s checks asks the leaders for all high watermarks once. A storage error shows an unusable log. A
+last stable offset below the high watermark shows an open transaction.
 
-A repeated check asks for the last stable offsets only in topics that have changed. This cannot hide a transaction. A
-topic id, a leader epoch and a high watermark identify a partition's committed records, and a transaction that has ended
-never reopens. So if all three are the same as in the previous check, and no transaction was open then, none is open
-now. Retention, compaction and DeleteRecords only remove records. Truncation, an election and a restart change the
-leader epoch. If a broker is too old to report topic ids or leader epochs, all offsets are requested each time.
+A repeated run, as with `--watch`, asks for the last stable offsets only in topics that have changed. This cannot hide a
+transaction. A topic id, a leader epoch and a high watermark identify a partition's committed records, and a transaction
+that has ended never reopens. So if all three are the same as in the previous run, and no transaction was open then,
+none is open now. Retention, compaction and DeleteRecords only remove records. Truncation, an election and a restart
+change the leader epoch. If a broker is too old to report topic ids or leader epochs, all offsets are requested each
+time.
 """
 
 from __future__ import annotations
@@ -22,17 +23,23 @@ from client.offsets import READ_COMMITTED, EndOffset, EndOffsets, end_offsets_fr
 from protocol.ids import ZERO_UUID, TopicPartition, Uuid
 
 PARTITIONS_PER_REQUEST: Final = 1000
-"""Barnabas has a fast path for requests up to this size. The requests are sent together, in one round trip."""
+"""The most partitions in one request for end offsets. Barnabas has a fast path for requests up to this size.
+
+All requests to a broker are sent together, so they take only one round trip.
+"""
 
 StableTopics: TypeAlias = dict[tuple[int, Uuid], list[EndOffset]]
-"""By leader and topic id: the high watermarks of the topics in which a check has found no open transaction."""
+"""The high watermarks of the topics in which `doctor` has found no open transaction, keyed by (leader, topic id)."""
 
 
 class EndOffsetReader:
-    """Reads the end offsets for one check. Different threads may use it for different brokers."""
+    """Reads the end offsets for one run of `doctor`'s checks. Different threads may use it for different brokers."""
 
     def __init__(self, snapshot: Snapshot, stable: StableTopics) -> None:
-        """`stable` has the results of the previous check. They are replaced by the results of this one."""
+        """Creates a reader that skips the transaction lookup for topics that are unchanged since the previous run.
+
+        `stable` has the previous run's results. The reader clears that dictionary, and fills it with its own results.
+        """
         self._snapshot = snapshot
         self._stable_before, self._stable = dict(stable), stable
         stable.clear()  # A broker that misses a check may come back with restored data.
@@ -43,7 +50,7 @@ class EndOffsetReader:
         return find_unusable(self._read_high_watermarks(client, leader))
 
     def find_blocked_partitions(self, client: Client, leader: int) -> list[TopicPartition]:
-        """Returns the partitions of a leader in which a transaction is open."""
+        """Returns the partitions that the broker `leader` leads and in which a transaction is open."""
         changed: EndOffsets = {}
         for topic, ends in self._read_high_watermarks(client, leader).items():
             key = leader, self.topic_ids.get(topic, ZERO_UUID)

@@ -35,7 +35,7 @@ class Finding(NamedTuple):
     remedy: str
     """The fix, with commands and settings to copy on lines of their own (`remedy.py`)."""
     subject: str = ""
-    """The node or other thing that the finding is about. Unlike `text`, it is stable while the problem lasts."""
+    """The node or other thing that the finding is about. Unlike `text`, it does not change while the problem lasts."""
     group: str | None = None
     """The id of the group that the finding is about, if any."""
     topic: str | None = None
@@ -54,11 +54,14 @@ class Finding(NamedTuple):
     `problems.py` uses them to combine findings with the same cause.
     """
     last_resort: str = ""
-    """The advice for the case that the failed `nodes` never come back."""
+    """What to do if the failed nodes in `nodes` never come back."""
 
     @property
     def key(self) -> FindingKey:
-        """A key that stays the same while the problem lasts, so that `doctor --watch` can recognize it again."""
+        """A key that stays the same while the problem lasts.
+
+        `doctor --watch` uses the key to recognize the problem in later checks.
+        """
         return self.tracked_as or self.kind, self.subject, self.group
 
     @property

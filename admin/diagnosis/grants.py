@@ -1,7 +1,7 @@
 """Builds the ACL commands that grant a user the access that it was denied. Pure.
 
-A client stops at its first denial, often Describe, so the denials do not show everything that it needs. The commands
-therefore grant a whole role, such as `produce` or `consume`.
+A client stops at its first denial, often Describe, so the denials do not show everything that the client needs. The
+commands therefore grant a whole role, such as `produce` or `consume`.
 """
 
 from __future__ import annotations

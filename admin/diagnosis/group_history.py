@@ -2,8 +2,8 @@
 
 For a classic group, the coordinator writes one record per generation, with its members. For a consumer (KIP-848), share
 or streams group, it writes a record for each member that joins or leaves, followed by a record for the new epoch. These
-are Kafka's own records, so this also works with Apache Kafka, as far back as the log reaches. The records do not
-distinguish leaving from a session timeout.
+are Kafka's own records, so this also works with Apache Kafka, as far back as the log reaches. The records do not show
+whether a member left the group or its session timed out.
 """
 
 from __future__ import annotations
@@ -69,12 +69,12 @@ class Rebalance(NamedTuple):
     """Whether the rebalance pauses no consumer.
 
     This is true for share groups, whose members revoke no partitions. It is also true for schema registries, which use
-    their group only to elect a leader, and rejoin at every restart of a node.
+    their group only to elect a leader. They rejoin it at every restart of a node.
     """
 
 
 def rebalances(records: Iterable[Record]) -> Iterator[Rebalance]:
-    """Yields the rebalances in a range of the log, in order.
+    """Yields the rebalances that these `__consumer_offsets` records show, in order.
 
     When a group with members switches to another rebalance protocol, the coordinator writes the group again with the
     same generation. This does not count as a rebalance.
@@ -122,7 +122,10 @@ def _read_generations(records: Iterable[Record]) -> Iterator[Rebalance]:
 
 
 def _without_restarts(joined: list[Member], left: list[Member]) -> tuple[list[Member], list[Member]]:
-    """Drops the restarts of static members. A restart replaces the member id, but causes no rebalance."""
+    """Returns `joined` and `left` without the static members that have only restarted.
+
+    A restart replaces the member id, but causes no rebalance.
+    """
     joined, gone = list(joined), []
     for member in left:
         successors = (each for each in joined if each.instance_id == member.instance_id and each.id != member.id)
@@ -152,7 +155,7 @@ def _members(value: GroupMetadataValue) -> dict[str, Member]:
 
 
 def _decode_record(record: Record) -> tuple[Message, Message | None] | None:
-    """Returns the key and value of a membership record; None for other records."""
+    """Returns the key and value of a `__consumer_offsets` record about group membership. None for other records."""
     key = record.key
     if key is None or int.from_bytes(key[:2], "big") not in _TYPES:
         return None

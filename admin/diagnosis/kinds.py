@@ -1,4 +1,6 @@
-"""The kinds of findings. Each is declared once, and `make docs` writes docs/reference/findings.md from here.
+"""The kinds of findings.
+
+Each is declared once, and `make docs` writes docs/reference/findings.md from these declarations.
 
 A message of `doctor --watch` lists findings in the order in which their kinds are declared here. So declare a cause
 before its symptoms. Kinds without a headline come last, wherever they are declared.
@@ -34,7 +36,7 @@ class Area(Enum):
 class Urgency(Enum):
     """The severity of a kind of finding, and whether `doctor --watch` sends an alert for it.
 
-    It sends alerts for everything except plain notes.
+    `doctor --watch` sends alerts for everything except plain notes.
     """
 
     CRITICAL = "critical"
@@ -55,7 +57,10 @@ class Urgency(Enum):
 
 class Impact(Enum):
     NODE_UNUSABLE = auto()
-    """A node is unusable. If the finding is critical, applications cannot write to the partitions that it leads."""
+    """A node is unusable.
+
+    If the finding is critical, applications cannot write to the partitions that the node leads.
+    """
     NODE_DEGRADED = auto()
     APPLICATION = auto()
     """Some application does not work."""
@@ -73,7 +78,7 @@ class Kind(str):
     area: Area
     urgency: Urgency
     meaning: str
-    """The description for the reference, in Markdown with links relative to docs/reference/."""
+    """The kind's description in the findings reference, in Markdown with links relative to docs/reference/."""
     impact: Impact
     headline: str
     """A short phrase for the problem's cause, used in the title of a `doctor --watch` message.
@@ -85,7 +90,7 @@ class Kind(str):
     """The Prometheus alerts for the same problem."""
     why_no_alert: str
     rank: int
-    """The position of this kind among the findings of a watcher's message."""
+    """The sort key that determines where findings of this kind appear in a message of `doctor --watch`."""
 
     @property
     def is_of_node(self) -> bool:
@@ -97,7 +102,7 @@ _LAST_RANK: Final = 1_000_000
 
 
 def find_kind(name: str, like: Kind) -> Kind:
-    """Returns the kind of finding with this name, which a node has reported.
+    """Returns the kind of finding for a name that a node has reported.
 
     If this release does not know the name, the result is a new kind with the attributes of `like`.
     """
@@ -153,9 +158,9 @@ def _declare_bootstrap(outcome: Outcome, impact: Impact, headline: str) -> Kind:
 
 
 def _declare_safeguard(reason: Reason) -> Kind:
-    """Declares the kind of finding for a data safeguard.
+    """Declares the kind of finding for a safeguard, a protection against data loss that a broker can activate.
 
-    Its cause is described in docs/fix/safeguards.md. Its severity and remedy are in `findings/safeguards.py`.
+    The causes are described in docs/fix/safeguards.md. The severities and remedies are in `findings/safeguards.py`.
     """
     is_of_backup = reason in (Reason.BACKUP_EXPIRY_STOPPED, Reason.BACKUP_STORE_REPLACED)
     impact, headline = (Impact.RISK, "the backup is at risk") if is_of_backup else (Impact.UNKNOWN, "")

@@ -25,11 +25,11 @@ _SAMPLE: Final = re.compile(rb"^(process_open_fds|process_max_fds)(?:\{[^}]*\})?
 
 
 class NodePage(NamedTuple):
-    """The details of one node. `facts` is empty unless it is a Barnabas node."""
+    """The details that one node has reported over HTTP. `facts` is empty unless the node is a Barnabas node."""
 
     address: Address
     ahead_ms: int
-    """How far the node's clock is ahead of ours."""
+    """How far the node's clock is ahead of this machine's clock."""
     precision_ms: int
     open_files: int | None
     open_files_max: int | None
@@ -66,7 +66,7 @@ def node_page(address: Address) -> NodePage | None:
 
 
 class NodePages:
-    """The `/diagnosis` pages of a cluster's nodes, each fetched on demand."""
+    """The `/diagnosis` HTTP pages of a cluster's nodes, each fetched on demand."""
 
     def __init__(self, client: Client, addresses: Sequence[Address]) -> None:
         """Uses the HTTP `addresses` that the user gave. If there are none, they are found in the brokers' settings."""

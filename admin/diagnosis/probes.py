@@ -1,7 +1,7 @@
 """Connects to an address as a client would, and classifies the failure.
 
-It first follows the client's settings: DNS, connection, TLS, authentication, first request. If that fails, it tries
-other protocols on the port, because a TLS mismatch shows only as garbage or silence.
+A probe first uses the client's settings, and goes through DNS, connection, TLS, authentication and a first request. If
+a step fails, the probe tries other protocols on the port, because a TLS mismatch shows only as garbage or silence.
 """
 
 from __future__ import annotations
@@ -38,8 +38,8 @@ def probe_all(
 ) -> dict[Address, Probe]:
     """Probes the addresses concurrently.
 
-    If `kept` is given, the working connections are stored in it instead of being closed, and the caller must close
-    them.
+    If `kept` is given, the working connections are stored in that dictionary instead of being closed, and the caller
+    must close them.
     """
     if not addresses:
         return {}
@@ -72,7 +72,7 @@ def probe(address: Address, settings: Settings, kept: dict[Address, Connection] 
 
 
 class _Attempt(NamedTuple):
-    """How far a connection attempt got. If it has no error, the attempt received a response."""
+    """How far a connection attempt got. If `error` is None, the attempt received a response."""
 
     agreed: bool = False
     """Whether ApiVersions and, if configured, authentication succeeded."""
@@ -190,7 +190,7 @@ def _add_expiry(result: Probe, certificate: bytes | None) -> None:
 
 
 def _handshake(address: Address) -> ssl.SSLSocket:
-    """Returns a connection without verifying the certificate, which is only inspected."""
+    """Opens a TLS connection without verifying the peer's certificate. It is used only to inspect the peer."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE

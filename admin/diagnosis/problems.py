@@ -24,7 +24,7 @@ _REPLICA_SYMPTOMS: Final = (kinds.UNDER_REPLICATED, kinds.UNDER_MIN_ISR, kinds.P
 
 
 class Problem(NamedTuple):
-    """One entry of `doctor`'s table or of the console's health card, in whole sentences."""
+    """One entry in `doctor`'s table or in the web console's health card. Its texts are whole sentences."""
 
     severity: Severity
     text: str
@@ -69,8 +69,8 @@ def _describe_down_nodes(findings: Sequence[Finding], snapshot: Snapshot) -> Pro
 def _list_last_resorts(findings: Sequence[Finding]) -> list[str]:
     """Returns the findings' advice for the case that the failed nodes never come back (`Finding.last_resort`).
 
-    If several findings have such advice, only the most severe findings are used. A milder finding might advise
-    replacing a node, for example, which is impossible while its partitions are offline.
+    If several findings have such advice, only the advice of the most severe ones is returned. For example, a less
+    severe finding might advise replacing a node, which is impossible while the node's partitions are offline.
     """
     found = [each for each in findings if each.last_resort]
     return list(dict.fromkeys(each.last_resort for each in found if each.severity is found[0].severity))

@@ -1,6 +1,7 @@
-"""Redacts secrets from data that leaves the machine: settings by key, and text by pattern and by known value.
+"""Redacts secrets from data that leaves the machine, such as a support bundle.
 
-It errs on the safe side: a setting is redacted unless it is known to be harmless.
+Secret settings are recognized by their keys. In other text, secrets are found by patterns, and by searching for the
+values of secret settings. This module errs on the safe side: a setting is redacted unless it is known to be harmless.
 """
 
 from __future__ import annotations
@@ -33,14 +34,14 @@ _NAMES: Final = (
     "api[._-]?key", "private[._-]?key", "access[._-]?key", "stored_?key", "server_?key",
 )  # fmt: skip
 _SECRET: Final = f"(?:{'|'.join(_NAMES)})"
-"""Matches a part of the name of a secret setting or option."""
+"""A regex for the words, such as `password`, that mark the name of a setting or option as secret."""
 _KEY: Final = "[A-Z0-9 ]*PRIVATE KEY-----"
 _IN_KEYS: Final = string.ascii_letters + string.digits + "+/=\\ \r\n\t"
 _QUOTED: Final = r"""(?:"(?:[^"\\\n]|\\.)*"?|'(?:[^'\\\n]|\\.)*'?)"""
 _SUSPICIOUS: Final = (
     "pass", "pwd", "secret", "credential", "token", "jaas", "salt", "key", "user_", "bearer", "basic", "eyj", "://",
 )  # fmt: skip
-"""A quick filter: a line can match a pattern of secrets only if it contains one of these substrings.
+"""A quick filter: a line can match one of the regexes for secrets only if it contains one of these substrings.
 
 Most log lines contain none, and so skip the slower patterns.
 """
@@ -54,9 +55,9 @@ _PATTERNS: Final = (
     (r"\beyJ[\w-]{8,}\.[\w-]+\.[\w-]*", HIDDEN),
     (r"(\w://[^\s/:@]*:)[^\s/@]+@", rf"\1{HIDDEN}@"),
 )
-"""Patterns of secrets in a line, with their replacements."""
+"""The regexes that find secrets in a line of text, as (regex, replacement) pairs."""
 _PARTS: Final = re.compile(rf"(?i)(?:{_SECRET}[\w.-]*|\buser_[^\s=]+)\s*=\s*({_QUOTED}|[^\s;\"']+)")
-"""The secrets in a JAAS configuration."""
+"""Matches each secret option in a JAAS configuration. Group 1 is the option's value."""
 
 
 def is_secret(key: str) -> bool:
@@ -75,7 +76,7 @@ class Redactor:
         """The number of redactions."""
 
     def learn(self, properties: Mapping[str, str]) -> None:
-        """Remembers the secret values of settings, to redact them wherever else they appear."""
+        """Remembers the values of the secret settings, in order to redact them wherever else they appear."""
         for key, value in properties.items():
             known = find_broker_key(key)
             if (known is not None and known.is_sensitive) or re.search(_SECRET, key, re.IGNORECASE):
@@ -88,7 +89,7 @@ class Redactor:
                 )
 
     def text(self, text: str) -> str:
-        """Returns a text without secrets."""
+        """Returns `text` with its secrets redacted."""
         # Longest first, because one may contain another.
         for secret in sorted(self._known, key=len, reverse=True):
             found = text.count(secret)

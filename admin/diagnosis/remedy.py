@@ -1,7 +1,7 @@
-"""Builds and reads the text of a remedy. Pure.
+"""Builds and parses the text of a remedy, the fix that `doctor` suggests for a problem. Pure.
 
-A remedy has lines of advice and indented lines to copy: commands, or settings for a file. So a terminal shows each
-command on a line of its own, and the console can give it a Copy button.
+A remedy consists of lines of advice and of indented lines. The indented lines are for the user to copy: commands, or
+settings for a file. So a terminal shows each command on a line of its own, and the console can give it a Copy button.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Samples a cluster's offsets repeatedly, for `barnabas top` and the console. It uses only the Kafka protocol.
 
 A sample takes one request per leader for the end offsets, and one per coordinator for the group offsets. With many
-groups, each sample covers only some, to limit its cost. Metadata and the groups' subscriptions are refreshed every few
-samples and after a failure.
+groups, each sample covers only some of the groups, to limit its cost. Metadata and the groups' subscriptions are
+refreshed every few samples and after a failure.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ T = TypeVar("T")
 METADATA_EVERY_SAMPLES: Final = 5
 """Metadata is refreshed once in this many samples."""
 SILENT_S: Final = 15.0
-"""How long a broker is skipped after a request to it timed out, so that it delays few samples."""
+"""How long a broker is skipped after a request to it timed out. This keeps a hung broker from delaying every sample."""
 GROUPS_AT_ONCE: Final = 100
 SINGLE_GROUPS_AT_ONCE: Final = 20
 """The most groups to read per sample from a broker that accepts only one group per request."""
@@ -53,18 +53,18 @@ class ClusterSampler:
         self._non_consumers: set[str] = set()
         self._subscriptions: Subscriptions = {}
         self._described: set[str] = set()
-        """The groups whose subscriptions were read since the last refresh."""
+        """The groups whose subscriptions were read since the last metadata refresh."""
         self._denied: set[str] = set()
         """The groups that subscribe to a topic which the user may not describe.
 
         Their subscriptions are not requested again, because repeated denials would alarm the cluster's operator.
         """
         self._unlisted: dict[int, str] = {}
-        """The brokers that did not list their groups in the last refresh, with the reason."""
+        """The brokers that failed to list their groups at the last metadata refresh. Maps broker id to the error."""
         self._turn = 0
         self._timed_out: dict[int, tuple[float, ClientError]] = {}
         self.snapshot = Snapshot(taken_ms=0)
-        """The brokers and topics of the last metadata."""
+        """A snapshot with only the brokers and topics from the last Metadata response."""
 
     def sample(self) -> OffsetSample:
         """Returns the current end offsets and group offsets. Raises ClientError if no broker responds."""
@@ -90,7 +90,8 @@ class ClusterSampler:
     def _ask(self, broker: int, request: Callable[[], T]) -> T:
         """Calls `request`, which sends a request to `broker`, with a short timeout. Raises ClientError.
 
-        If that broker has timed out recently, the same error is raised at once instead, unless it is the only broker.
+        If a recent request to that broker timed out, nothing is sent, and the earlier error is raised again at once.
+        This does not apply if the cluster has only one broker.
         """
         begun_s = self._clock()
         until_s, failure = self._timed_out.get(broker, (begun_s, None))
@@ -168,7 +169,7 @@ class ClusterSampler:
     def _read_subscriptions(self, broker: int, groups: list[str]) -> None:
         """Reads which topics the groups' members subscribe to. Raises ClientError.
 
-        Offsets alone do not show a topic in which the members have not committed yet.
+        Committed offsets alone do not show a topic in which the members have not committed yet.
         """
         types = {
             group: self._types[group]

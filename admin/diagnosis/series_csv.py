@@ -1,4 +1,7 @@
-"""Formats one broker's time series for a support bundle: its own values, and sums of topics and groups. Pure."""
+"""Formats one broker's time series for a support bundle. Pure.
+
+The output has the broker's own metrics, and the metrics of topics and groups as totals.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """The state of a cluster as `barnabas doctor` sees it, serializable as JSON.
 
-Parts that could not be collected are absent, with the reason in `unknown` of the snapshot or of a broker. Times are
+Parts that could not be collected are absent, and the reason is in `Snapshot.unknown` or `Broker.unknown`. Times are
 milliseconds since 1970 by the collecting machine's clock, unless a field says otherwise.
 """
 
@@ -38,9 +38,10 @@ _STATUS_FIELDS: Final[dict[Status[Any], str]] = {
     node_status.REFUSALS: "refusals",
     node_status.CLUSTER_FILE: "cluster_file",
 }
-"""Maps each broker status to the field of `Broker` that holds it, as earlier releases wrote snapshots.
+"""Maps each kind of status that a broker reports to the field of `Broker` that stores it.
 
-Newer statuses have no field of their own, and are stored in `Broker.statuses`.
+These fields keep the layout in which earlier releases wrote snapshots. Newer statuses have no field of their own, and
+are stored in `Broker.statuses`.
 """
 
 
@@ -85,11 +86,11 @@ class Probe(Struct):
     """When the TLS certificate at this address expires."""
     cluster_id: str | None = None
     certificate_warning_ms: int = EXPIRES_SOON_MS
-    """How long before its expiry the certificate is reported as a problem."""
+    """`doctor` warns about the certificate if it expires within this time."""
 
 
 class AccessOutcome(Enum):
-    """The result of using a client listener or a registry as an application does."""
+    """The result of using a client listener or a schema registry as an application does."""
 
     WORKS = "works"
     PASSWORD_REFUSED = "password-refused"
@@ -98,7 +99,7 @@ class AccessOutcome(Enum):
     UNREACHABLE = "unreachable"
     INVALID_CERTIFICATE = "invalid-certificate"
     NO_RESPONSE = "no-response"
-    """A registry's port accepts connections, but TLS or HTTP fails."""
+    """A schema registry's port accepts connections, but TLS or HTTP fails."""
     FAILS = "fails"
 
 
@@ -184,7 +185,7 @@ class OpenAccess(Enum):
 class UnknownProblem(Struct):
     """A problem that a broker of a later release reports, in a form that this release cannot read.
 
-    It concerns either refused requests or a group's backlog.
+    The problem concerns either refused requests or a group's backlog.
     """
 
     kind: str
@@ -216,7 +217,7 @@ class Broker(Struct):
     supported: dict[str, int] = {}
     """The highest level of each feature that the broker supports."""
     configs: dict[str, str] = {}
-    """The settings that the checks use."""
+    """The broker's values for the settings that `doctor` checks."""
     default_keys: list[str] = []
     """The keys in `configs` that have their default value."""
     log_dirs: list[LogDir] = []
@@ -233,12 +234,15 @@ class Broker(Struct):
     """The requests and records that the broker has refused. None if the user may not see them."""
     cluster_file: ApplyStatus | None = None
     statuses: dict[str, Any] = {}
-    """The statuses that have no field of their own, by key. `read_status` returns them with their types."""
+    """The status reports of the broker that have no field of their own, by key. `read_status` returns them parsed."""
     unknown: dict[str, str] = {}
     """For each part that could not be collected from this broker, the reason."""
     unknown_problems: list[UnknownProblem] = []
     unknown_values: dict[str, str] = {}
-    """Values from a later release that this one does not know, as JSON, keyed by where they were found."""
+    """The values in the broker's reports that this release does not understand, because the broker runs a later one.
+
+    The keys say where each value was found, and the values are JSON.
+    """
 
     @property
     def is_cordoned(self) -> bool:
@@ -271,7 +275,7 @@ class Partition(Struct, gc=False):
     heirs: list[int] = []
     """The eligible leader replicas (ELR). Collected only if the partition has no leader and an empty ISR."""
     size_bytes: int = 0
-    """The size of the partition's largest replica, as far as brokers report it."""
+    """The size of the partition's largest replica, among the replicas that brokers have reported."""
     target_replicas: list[int] = []
     """The replicas after any running reassignment. Collected only if some replicas share a machine."""
 
@@ -294,7 +298,7 @@ class Voter(Struct):
     id: int
     log_end_offset: int
     last_fetch_ms: int = -1
-    """When the node last fetched metadata. Like `caught_up_ms`, this is by the active controller's clock."""
+    """When the node last fetched metadata. This time and `caught_up_ms` come from the active controller's clock."""
     caught_up_ms: int = -1
     is_disk_full: bool = False
     """Whether the disk of the voter's metadata log is full. Only Barnabas reports this."""
@@ -338,7 +342,7 @@ class OpenTransaction(Struct):
     is_part: bool = False
     """Whether the coordinator lists this partition as part of the transaction.
 
-    Only then will it write the commit or abort marker here.
+    Only then will the coordinator write the commit or abort marker to this partition.
     """
     is_confirmed: bool = False
     """Whether a second check found the transaction still open, after its coordinator had been queried."""
@@ -361,7 +365,7 @@ class Group(Struct):
     why: str = ""
     """The reason for the last rebalance, if the coordinator reports it."""
     not_ready: str = ""
-    """Why a streams group was still not ready in the last sample."""
+    """If a streams group was still in the NotReady state when it was last polled, the reason."""
 
 
 class Snapshot(Struct):
@@ -371,7 +375,7 @@ class Snapshot(Struct):
     security_protocol: str = "PLAINTEXT"
     bootstrap: list[Probe] = []
     is_bootstrap_generated: bool = False
-    """Whether the bootstrap addresses come from `barnabas init` or `join`."""
+    """Whether the bootstrap addresses come from `barnabas init` or `barnabas join`."""
     brokers: list[Broker] = []
     topics: list[Topic] = []
     finalized: dict[str, int] = {}
@@ -389,7 +393,7 @@ class Snapshot(Struct):
     lags: list[GroupLag] = []
     backlogs: list[Backlog] = []
     own_certificates: list[CertificateExpiry] = []
-    """The certificate expiry dates of the client that collected the snapshot."""
+    """The expiry dates of the certificates used by the client that collected the snapshot."""
     has_share_groups: bool = False
     dead_letter_problems: dict[str, str] = {}
     """For each share group that loses dead letters, the reason."""
@@ -398,5 +402,5 @@ class Snapshot(Struct):
 
     @property
     def gaps(self) -> set[str]:
-        """Names each part that could not be collected, from the cluster or from one broker."""
+        """The names of the parts that could not be collected, either from the cluster or from one broker."""
         return {*self.unknown, *(f"{part} of broker {each.id}" for each in self.brokers for part in each.unknown)}

@@ -1,4 +1,7 @@
-"""Finds groups that keep rebalancing, from recent coordinator records and by watching current rebalances."""
+"""Finds groups that keep rebalancing.
+
+It reads the latest records of `__consumer_offsets`, and polls the groups that are rebalancing now.
+"""
 
 from __future__ import annotations
 
@@ -66,7 +69,7 @@ def _find_at(client: Client, broker: int, snapshot: Snapshot, reads_rebalances: 
 
 
 def states_of(client: Client, brokers: list[int]) -> dict[str, str]:
-    """Returns the states of all groups."""
+    """Returns the state of each group that the `brokers` coordinate, by group id."""
     return {each.group_id: each.group_state for each in _list_groups(client, brokers)}
 
 
@@ -83,7 +86,7 @@ def _watch_unstable(
 ) -> dict[str, tuple[list[str], float]]:
     """Polls the groups that are rebalancing or not ready, until all are stable or LOOK_S has passed.
 
-    Returns for each of these groups the states that were seen, and for how many seconds it was polled.
+    Returns a pair for each of these groups, by group id: (the states that were seen, the seconds of polling).
     """
     watched = {each.group_id: [each.group_state] for each in listed if each.group_state in _WATCHED}
     watched = dict(list(watched.items())[:LOOKED_AT_MAX])
@@ -98,7 +101,10 @@ def _watch_unstable(
 
 
 def _recent_rebalances(client: Client, leader: int, snapshot: Snapshot) -> dict[str, list[Rebalance]]:
-    """Returns recent rebalances by group, read from the ends of a leader's `__consumer_offsets` partitions."""
+    """Returns recent rebalances by group id.
+
+    They are read from the ends of the `__consumer_offsets` partitions that the broker `leader` leads.
+    """
     found: defaultdict[str, list[Rebalance]] = defaultdict(list)
     partitions = led_partitions(snapshot, leader, [GROUP_METADATA_TOPIC])
     for rebalance in _read_rebalances(client, leader, partitions, RECORDS, BYTES_MAX) if partitions else ():
@@ -139,7 +145,10 @@ def _why(last: Rebalance) -> str:
 
 
 def _read(client: Client, ranges: dict[TopicPartition, range], bytes_max: int) -> Iterator[list[RangePart]]:
-    """Reads ranges of offsets, and yields the fetched parts of each. A range ends early after `bytes_max`."""
+    """Fetches a range of offsets from each partition, and yields one list of fetched data per partition.
+
+    Reading a partition stops early once `bytes_max` bytes have been fetched from it.
+    """
     config = FetchConfig(max_wait_ms=0, partition_bytes=min(FetchConfig().partition_bytes, bytes_max), prefetches=False)
     read: defaultdict[TopicPartition, list[RangePart]] = defaultdict(list)
     with RangeReader(client, config, READ_TIMEOUT_S) as reader:

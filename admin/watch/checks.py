@@ -1,4 +1,4 @@
-"""Turns a snapshot into the watcher's input: the problems found, and what could not be checked. Pure."""
+"""Turns a snapshot into the input of `doctor --watch`: the problems found, and what could not be checked. Pure."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def evaluate_snapshot(snapshot: Snapshot, ignored: Collection[str]) -> Check:
 
 
 def report_failure(cause: str) -> Check:
-    """Returns the result of a check that has raised an exception."""
+    """Returns the `Check` that stands for a check which failed with an exception. `cause` describes the exception."""
     remedy = advise("check the watcher's log, and run this with the watcher's options", "barnabas doctor")
     return Check(
         [Finding(kinds.CHECK_FAILED, Severity.CRITICAL, f"the cluster cannot be checked: {cause}", remedy)], None

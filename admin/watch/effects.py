@@ -1,4 +1,4 @@
-"""Says in a few words what the problems mean for applications, and which machines cause them. Pure."""
+"""Says in a few words what a cluster's problems mean for applications, and which machines cause the problems. Pure."""
 
 from __future__ import annotations
 
@@ -28,7 +28,8 @@ class Situation(NamedTuple):
     down: frozenset[int] = frozenset()
     """The nodes that do not respond.
 
-    This is filled only while the quorum has no leader, because the controller cannot fence them then.
+    This is filled only while the quorum has no leader, because the controller cannot fence unresponsive nodes during
+    that time.
     """
 
     def summarize(self, findings: Sequence[Finding]) -> str:
@@ -100,7 +101,8 @@ def _find_effect(snapshot: Snapshot, findings: Sequence[Finding], down: frozense
 def _stops_writes(finding: Finding) -> bool:
     """Whether a finding means that a node's partitions reject writes.
 
-    Only critical findings do. A warning, such as that of an unreachable controller port, does not.
+    The result can be True only for a critical finding. A warning, such as one about an unreachable controller port,
+    never stops writes.
     """
     return finding.kind.impact is Impact.NODE_UNUSABLE and finding.severity is Severity.CRITICAL
 

@@ -1,4 +1,4 @@
-"""A message of the watcher, as plain text and as JSON for a webhook. Pure."""
+"""A message of `doctor --watch`, as plain text and as JSON for a webhook. Pure."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ FINDINGS_MAX: Final = 100
 """The most findings in each list of a message."""
 LINE_CHARS_MAX: Final = 1000
 CHAT_CHARS_MAX: Final = 3500
-"""The longest chat message body. Slack splits texts above 4,000 characters, which would break the code block."""
+"""The longest chat message body.
+
+Slack splits texts above 4,000 characters, which would break the code block that encloses the body.
+"""
 CUT_NOTICE: Final = "\n... 'barnabas doctor' shows the rest."
 
 
@@ -33,15 +36,15 @@ class Notification(NamedTuple):
     event: Event
     findings: Sequence[Finding] = ()
     unchecked: Sequence[Finding] = ()
-    """The reported problems that the last check could neither find nor rule out."""
+    """The problems that were reported earlier, but that the last check could neither find nor rule out."""
     ended: Sequence[Finding] = ()
     host: str = ""
-    """The watcher's host."""
+    """The name of the host on which `doctor --watch` runs."""
     cluster: str = ""
-    """The bootstrap servers."""
+    """The bootstrap servers of the watched cluster."""
     time: str = ""
     effect: str = ""
-    """What the findings mean for applications, and their cause."""
+    """A short text on what causes the findings, and what they mean for applications."""
     is_undecided: bool = False
     """Whether the first check of `doctor --watch` found a problem that is still too recent to be reported."""
 

@@ -1,6 +1,6 @@
-"""Delivers the messages of `doctor --watch` to one receiver, such as a webhook, from a queue and a thread of its own.
+"""Delivers the messages of `doctor --watch` to one receiver, such as a webhook.
 
-So a failing receiver delays neither the checks nor the other receivers.
+Each receiver has its own queue and thread. So a failing receiver delays neither the checks nor the other receivers.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ class Outbox:
             return not self._is_busy and not self._queue
 
     def send(self, delivery: Delivery) -> None:
-        """Queues a message for delivery in order, with retries."""
+        """Queues a message. Queued messages are delivered in order, and a failed delivery is retried."""
         with self._changed:
             if len(self._queue) == QUEUED_MAX:
                 self._warn(f"{self._name} has {QUEUED_MAX} messages waiting, so the oldest is dropped")
@@ -57,7 +57,7 @@ class Outbox:
     def try_now(self, delivery: Delivery) -> None:
         """Attempts a delivery once, unless the outbox is busy.
 
-        This is for pings, which tell a monitoring service that the cluster works. They are never retried, because a
+        This is for pings, which tell a monitoring service that the cluster works. Pings are never retried, because a
         late ping could hide a new problem.
         """
         with self._changed:

@@ -1,4 +1,4 @@
-"""The body that each chat service accepts, chosen by the webhook's URL. Pure."""
+"""Builds the request body that a chat service accepts. The webhook's URL determines the service. Pure."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from admin.watch.notification import CHAT_CHARS_MAX, CUT_NOTICE, Notification
 
 DISCORD_CHARS_MAX: Final = 2000
 NTFY_BYTES_MAX: Final = 4000
-"""The longest message body for ntfy, which turns one above 4,096 bytes into an attachment."""
+"""The longest message body for ntfy, which turns a body above 4,096 bytes into an attachment."""
 _WORKFLOW_DOMAINS: Final = (".logic.azure.com", ".logic.azure.us", ".api.powerplatform.com")
 _NTFY_TEMPLATE_KEYS: Final = ("x-template", "template", "tpl")
 _NTFY_TITLE_KEYS: Final = ("x-title", "title", "t")
@@ -74,7 +74,8 @@ def _build_discord(notification: Notification) -> Payload:
 def _build_google_chat(notification: Notification) -> Payload:
     """Builds a Google Chat payload.
 
-    That service rejects unknown fields, and cannot escape a mention like <users/all>.
+    Google Chat rejects unknown fields. It also has no way to escape a mention like <users/all>, so each `<` is replaced
+    with a similar character.
     """
     text = _format_code_block(notification, CHAT_CHARS_MAX).replace("<", "\N{FULLWIDTH LESS-THAN SIGN}")
     return Payload(json.dumps({"text": text}), {"Content-Type": "application/json; charset=UTF-8"})

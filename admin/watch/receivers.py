@@ -28,11 +28,11 @@ TIMEOUT_S: Final = 30.0
 
 
 class DeliveryError(Exception):
-    """A receiver has not confirmed a message."""
+    """A message could not be delivered: the webhook or shell command that receives it has not confirmed it."""
 
 
 def run_command(command: str, notification: Notification, timeout_s: float = TIMEOUT_S) -> None:
-    """Runs a shell command with the text on its standard input. Raises DeliveryError."""
+    """Runs a shell command with the notification's text on its standard input. Raises DeliveryError."""
     environment = {**os.environ, "BARNABAS_TITLE": notification.title, "BARNABAS_EVENT": notification.event.value}
     try:
         process = subprocess.Popen(
@@ -59,7 +59,7 @@ def _create_tls_context() -> ssl.SSLContext:
 
 
 class _HttpHandler(urllib.request.AbstractHTTPHandler):
-    """A urllib handler that can connect to a host even if one of its addresses drops packets."""
+    """A urllib handler that can connect to a host even if one of the host's IP addresses drops packets."""
 
     def http_open(self, request: urllib.request.Request) -> HTTPResponse:
         def connect(*arguments: Any, **options: Any) -> HTTPConnection:

@@ -1,11 +1,12 @@
-"""Decides when the watcher sends a message. A pure state machine.
+"""Decides when `doctor --watch` sends a message. A pure state machine.
 
 A problem is reported once checks have found it for `hold_s` in total, and counts as resolved once it has been absent
-for `hold_s`. So a restart sends nothing, and a crash loop sends one message. One fault causes several findings, which
-begin and end at different times. Therefore a message reports all current problems, and the report of a resolved problem
-waits a while for other problems that are about to be resolved.
+for `hold_s`. So a node's restart causes no message, and a crash loop causes only one. One fault causes several
+findings, which begin and end at different times. Therefore a message reports all current problems together. Likewise,
+the message about a resolved problem is delayed for a while if other problems are about to be resolved too.
 
-A check cannot resolve a problem if it could see less of the cluster than the check that found the problem.
+A problem does not count as absent if the latest check could see less of the cluster than the check that found the
+problem.
 """
 
 from __future__ import annotations
@@ -31,8 +32,9 @@ CHECKS_PER_REBALANCE_READ: Final = 10
 class _Problem:
     finding: Finding
     gaps: frozenset[str] | None
-    """The brokers and other parts of the cluster that were not checked when this problem was last found. See
-    `Check.gaps`.
+    """The brokers and snapshot parts that were missing from the last check that found this problem.
+
+    See `Check.gaps`.
     """
     lasted_s: float = 0.0
     absent_since_s: float | None = None
@@ -52,8 +54,8 @@ class _Problem:
     def order(self) -> tuple[bool, bool, int, bool]:
         """The problem's sort key in a message.
 
-        Node faults come first, because they can cause all other problems. New problems are next, because chat services
-        truncate long messages.
+        Node faults come first, because they can cause all other problems. New problems come before the already reported
+        ones, because chat services truncate long messages.
         """
         finding = self.finding
         is_of_node = finding.kind.is_of_node
@@ -96,7 +98,7 @@ class ProblemTracker:
         return is_suspected or self._checks % CHECKS_PER_REBALANCE_READ == 0
 
     def update(self, check: Check, now_s: float) -> Notification | None:
-        """Takes the result of a check, and returns the message that is due."""
+        """Processes the result of a check. Returns the message to send now, or None if no message is due."""
         self._record(check, now_s)
         ended = self._remove_ended(now_s)
         event = self._choose_event(ended, now_s)
@@ -140,7 +142,8 @@ class ProblemTracker:
     def _remove_ended(self, now_s: float) -> list[_Problem]:
         """Stops tracking the problems that have been absent long enough to count as resolved.
 
-        Returns those among them for which an alert was sent, so that the caller can announce that they are resolved.
+        Returns the removed problems for which an alert was sent, so that the caller can announce that they are
+        resolved.
         """
         problems = self._problems
         absences = {
@@ -174,8 +177,8 @@ class ProblemTracker:
 def _is_hidden(problem: _Problem, check: Check) -> bool:
     """Whether a known problem may be absent from `check` only because the check could not see the whole cluster.
 
-    An unreachable part of the cluster is normally reported as a problem itself. If the check has no problems at all,
-    the user must have excluded that part with `--ignore`. The gap is then disregarded.
+    An unreachable part of the cluster is normally reported as a problem itself. So if the check found no problems at
+    all, the user must have excluded that part with `--ignore`. The unreachable part then does not make the result True.
     """
     if check.gaps is None:
         return problem.gaps is not None

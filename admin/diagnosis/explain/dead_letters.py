@@ -11,7 +11,10 @@ from client.groups import Group
 
 
 def collect_facts(client: Client, group: Group) -> DeadLetterTopic | None:
-    """Checks a group's dead letter topic. Returns None if it has none, or the user may not see its settings."""
+    """Checks a group's dead letter topic.
+
+    Returns None if the group has none, or the user may not see the group's settings.
+    """
     try:
         name = topics_of_groups(client, [group.id]).get(group.id)
     except (RefusedError, UnsupportedApiError):

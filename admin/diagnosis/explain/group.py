@@ -1,6 +1,6 @@
 """Collects the facts for `explain group`: its last rebalance, the members that it waits for, and its lag.
 
-`group_sentences.py` puts them into words.
+`group_sentences.py` turns these facts into sentences.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from protocol.ids import TopicPartition
 
 RECORDS: Final = 100_000
 BYTES_MAX: Final = 16 << 20
-"""The most bytes to read from the end of the group's `__consumer_offsets` partition."""
+"""The most bytes to read from the end of the group's `__consumer_offsets` partition, in search of past rebalances."""
 SAMPLE_INTERVAL_S: Final = 1.0
 STOPPED_STATIC_EPOCH: Final = -2
 """The epoch of a static member that has stopped, and whose partitions are reserved for its return (KIP-848)."""
@@ -45,11 +45,12 @@ class Lag(msgspec.Struct, kw_only=True):
     """The member that the partition is assigned to, if any."""
     has_leader: bool = True
     is_held_back: bool = False
-    """Whether an open transaction keeps the group from reading further. The group has reached the last stable
-    offset.
+    """Whether an open transaction keeps the group from reading further.
+
+    This is the case if the group has reached the last stable offset, and the log has later records.
     """
     has_moved: bool = False
-    """Whether the committed offset moved between two samples."""
+    """Whether the committed offset had changed when it was read again a moment later."""
     time: TimeLag | UnsetType = UNSET
     """The lag measured in time. Only a Barnabas coordinator reports it."""
 
@@ -59,7 +60,7 @@ class Uncommitted(msgspec.Struct, kw_only=True):
 
     partition: str
     records: int
-    """The number of records in the partition. The group may start reading before or after them."""
+    """The number of records in the partition. Depending on auto.offset.reset, the group may read or skip them."""
     reader: str | None = None
 
 
@@ -92,13 +93,14 @@ class GroupFacts(msgspec.Struct, kw_only=True):
     last_change: MemberChange | UnsetType = UNSET
     """The last rebalance in which members joined or left.
 
-    This may not be the group's latest rebalance. In a cooperative group, for example, one new member causes two.
+    This may not be the group's latest rebalance. In a cooperative group, for example, one new member causes two
+    rebalances.
     """
     generations_seen: int = 0
     """The number of the group's rebalances that `__consumer_offsets` shows since `seen_since_ms`."""
     seen_since_ms: int | None = None
     reason: str | None = None
-    """The rebalance reason, which only a Barnabas coordinator reports."""
+    """The reason for the group's last rebalance. Only a Barnabas coordinator reports it."""
     topics: list[str] = []
     """The topics in which the group has offsets, or to which its members subscribe."""
     lags: list[Lag] = []
@@ -113,7 +115,7 @@ class GroupFacts(msgspec.Struct, kw_only=True):
     type: str | UnsetType = UNSET
     """The group's type, such as `share`. Unset for consumer groups.
 
-    The fields `protocol`, `shares`, `dead_letter_topic` and `tasks` are unset for them too.
+    The fields `protocol`, `shares`, `dead_letter_topic` and `tasks` are also unset for consumer groups.
     """
     protocol: str | UnsetType = UNSET
     """For a classic group that reads no topics, its protocol type, such as `connect`."""
@@ -234,7 +236,10 @@ def _find_unowned(group: Group, lags: Sequence[PartitionLag]) -> list[str]:
 
 
 def _lags(client: Client, group: Group) -> list[Lag]:
-    """Returns the lagging partitions, largest lag first. Samples them twice to see whether the group makes progress."""
+    """Returns the lagging partitions, largest lag first.
+
+    It reads the committed offsets twice, to see whether the group makes progress.
+    """
     positions = committed(client, group.id)
     there = leaders(client, {each.topic for each in positions})
     ends: dict[TopicPartition, int] = {}

@@ -202,7 +202,7 @@ def _last_stable(facts: PartitionFacts) -> Iterator[str]:
 
 
 def transaction_text(each: OpenTransaction, now_ms: int) -> str:
-    """Describes a transaction that holds back the last stable offset, and how it will end."""
+    """Describes a transaction that holds back the last stable offset, and says how the transaction will end."""
     who = f"producer {each.producer_id}"
     if each.transactional_id is not None:
         who = f"{each.transactional_id} ({who})"

@@ -48,20 +48,21 @@ class InFlightRange(msgspec.Struct, kw_only=True):
 
 
 class LockTimeout(msgspec.Struct, kw_only=True):
-    """The most recent case in a partition in which a share group member failed to acknowledge records before their lock
-    expired.
-    """
+    """The latest case in which a partition's records were still unacknowledged when their share group lock expired."""
 
     ago_ms: int
     records: int
     """How many records of one fetch were still unacknowledged when their lock expired."""
     max_records: int
-    """How many records the worker had asked for in that fetch."""
+    """How many records the member had asked for, in the fetch whose lock expired."""
     is_strict: bool
-    """Whether the partition's leader now limits each fetch to the number of records that the worker asks for."""
+    """Whether the partition's leader now limits each fetch to the number of records that the member asks for."""
     lock_ms: int | None = None
     lock_limit_ms: int | None = None
-    """The longest lock duration that the leader allows. Like `lock_ms`, None if the user may not see it."""
+    """The longest lock duration that the leader allows.
+
+    This field and `lock_ms` are None if the user may not see the settings.
+    """
 
 
 class SharePartitionFacts(msgspec.Struct, kw_only=True):
@@ -70,7 +71,10 @@ class SharePartitionFacts(msgspec.Struct, kw_only=True):
     partition: str
     start_offset: int | None
     records: int | None
-    """The number of unfinished records; None while the group has no start offset."""
+    """The number of records that the share group has not finished processing.
+
+    None while the group has no start offset.
+    """
     members: int
     has_leader: bool
     runs: list[InFlightRange] | None = None
@@ -82,7 +86,7 @@ class SharePartitionFacts(msgspec.Struct, kw_only=True):
     No new records are then delivered until the oldest are done.
     """
     is_delayed: bool = False
-    """Whether records are waiting for barnabas.share.delay.ms."""
+    """Whether records are not delivered yet because their delay, barnabas.share.delay.ms, has not passed."""
     lock_timeout: LockTimeout | None = None
 
 
@@ -122,7 +126,7 @@ def _read_setting(client: Client, resource: Resource, key: str) -> int | None:
 
 
 def _queue_partitions(page: Mapping[str, Any], group: str) -> Mapping[str, Any] | None:
-    """Returns a share group's partitions from a node's `/diagnosis` page; None if the page lists no queues."""
+    """Returns a share group's partitions from a node's `/diagnosis` page; None if the page has no `queues` section."""
     return page["queues"].get(group, {}) if "queues" in page else None
 
 
@@ -141,7 +145,8 @@ def _add_flight(share: SharePartitionFacts, reported: Mapping[str, Any] | None, 
 def sentences(group: str, shares: list[SharePartitionFacts], *, lists_jobs: bool = True) -> Iterator[str]:
     """Yields the sentences that explain a share group's backlog.
 
-    If `lists_jobs` is false, only the stalled partitions get sentences of their own.
+    If `lists_jobs` is false, in-flight records are not listed. A partition then gets its own sentence only if it has no
+    leader or has reached its limit of in-flight records.
     """
     left = [each for each in shares if each.records or each.runs]
     unknown = [each.partition for each in shares if each.records is None]
@@ -236,8 +241,8 @@ def _explain_timeout(group: str, partition: str, timeout: LockTimeout) -> str:
 def _advise_longer_lock(group: str, lock_ms: int | None, limit_ms: int | None) -> Iterator[str]:
     """Yields advice on raising a share group's record lock duration.
 
-    The advice considers two limits. Brokers reject a lock duration above `limit_ms`. And a worker leaves the group if
-    it does not poll within max.poll.interval.ms.
+    The advice considers two limits. Brokers reject a lock duration above `limit_ms`. And a share consumer leaves the
+    group if it does not poll within max.poll.interval.ms.
     """
     if lock_ms is None or limit_ms is None:
         yield (

@@ -18,7 +18,7 @@ _WITH_CAUSE: Final = "Creation failed"
 
 
 class WaitingTask(msgspec.Struct, kw_only=True):
-    """An active task that its assigned member does not own yet."""
+    """An active task of a streams group that is assigned to a member, but that the member does not own yet."""
 
     task: str
     target: str
@@ -57,7 +57,7 @@ def why_not_ready(topology: Topology, status: str | None = None) -> str:
     """Returns the likely reason why a streams group is not ready.
 
     `status` is the reason that the coordinator gave, if known. Kafka's protocol sends it only to the group's members.
-    Without it, the reason is inferred from which of the topology's topics exist.
+    If `status` is None, the reason is inferred from which of the topology's topics exist.
     """
     if missing := topology.missing(topology.sources):
         create = command("topic", "create", names=missing[:1])

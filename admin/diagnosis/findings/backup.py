@@ -19,7 +19,7 @@ from protocol.extensions.backup_status import SHARED_DISK_KEY, BackupReason
 URL: Final = "barnabas.backup.url"
 INTERVAL: Final = "barnabas.backup.interval.ms"
 LATE_S: Final = 60.0
-"""How long a backup point may be overdue before it counts as missing."""
+"""How long the backup's next restorable state (a backup point) may be overdue before `doctor` reports it as missing."""
 UNPROVEN_S: Final = 3 * 3600.0
 """How long a backup may go without a successful verification before `doctor` reports it.
 
@@ -46,14 +46,14 @@ def status_of(snapshot: Snapshot) -> BackupStatus | None:
 
 
 def age_text(snapshot: Snapshot) -> str | None:
-    """Returns the age of the backup; None if there is none."""
+    """Returns the age of the backup as text for a message. None if the cluster has no backup."""
     status = status_of(snapshot)
     age_s = None if status is None else status.age_s(snapshot.taken_ms)
     return None if age_s is None else duration_text(round(age_s))
 
 
 def proven_age_text(snapshot: Snapshot) -> str | None:
-    """Returns the time since a check last found the backup restorable; None if none has."""
+    """Returns the time since the backup was last verified as restorable, as text. None if it never was."""
     status = status_of(snapshot)
     return None if status is None or status.proven_age_ms is None else duration_text(round(status.proven_age_ms / 1000))
 

@@ -27,7 +27,8 @@ disappearing.
 _MEASURES: Final = (("bytes", 100_000_000), ("replicas", 10), ("leaders", 10))
 """The measures by which brokers are compared.
 
-Each is (field of `Load`, how far a broker must at least be above the mean to be reported).
+Each item is (a field of `Load`, a minimum difference). A broker is reported only if it exceeds the mean by at least
+that difference.
 """
 
 
@@ -65,7 +66,11 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _problems(loads: dict[int, Load]) -> dict[str, tuple[float, str]]:
-    """Returns the magnitude and the text of each kind of imbalance."""
+    """Returns the imbalances among the brokers, keyed by kind: `empty`, `bytes`, `replicas` or `leaders`.
+
+    Each value is (magnitude, text for the finding). The magnitude is the number of empty brokers, or the load of the
+    fullest broker.
+    """
     found: dict[str, tuple[float, str]] = {}
     empty = [broker for broker, load in loads.items() if not load.replicas]
     if empty and sum(load.replicas for load in loads.values()) >= 2 * len(loads):

@@ -1,4 +1,4 @@
-"""Checks that the brokers have applied their cluster file."""
+"""Checks that the brokers have applied their cluster file, which declares resources such as topics."""
 
 from __future__ import annotations
 

@@ -102,10 +102,10 @@ def _describe_backlog(backlog: Backlog, snapshot: Snapshot) -> Finding:
 
 
 def find_undecided(snapshot: Snapshot) -> Iterator[FindingKey]:
-    """Yields the keys of the lag findings for which there is not enough data yet, so that they do not count as
-    resolved.
+    """Yields the keys of the lag findings that can be neither confirmed nor ruled out yet.
 
-    Data is lacking if a group's coordinator has only just begun to sample the group's offsets.
+    This is the case if a group's coordinator has only just begun to sample the group's offsets. `doctor --watch` must
+    not treat these findings as resolved.
     """
     yield from ((kinds.GROUP_STUCK, "", each.group) for each in snapshot.backlogs)
     for each in snapshot.lags:

@@ -1,4 +1,4 @@
-"""Checks what would stop if a single machine were lost, by the rules of `can-stop`.
+"""Checks what would stop if a single machine were lost, using the rules of the `can-stop` command.
 
 It looks only at where the replicas and voters are placed, and assumes that all nodes are running and in sync. So
 restarting a node does not change the findings.
@@ -30,7 +30,7 @@ MACHINES_MIN: Final = 3
 In a smaller cluster, the findings about machine loss are notes instead of warnings.
 """
 _UNAVOIDABLE: Final = Allowances(single_replica=True, min_isr_equals_replicas=True)
-"""The risks to ignore when checking whether the cluster survives the loss of a machine, such as single-replica topics.
+"""The risks that the check for the loss of a machine ignores, such as topics with a single replica.
 
 Moving replicas cannot remove these risks, and other findings already report them.
 """

@@ -44,8 +44,8 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
 def find_closed_ports(snapshot: Snapshot) -> list[UnreachableListener]:
     """Returns the listeners that other nodes report as unreachable.
 
-    A fenced broker's listeners are left out, because that broker has its own finding. Its reports are ignored too: if
-    it is cut off from the network, it reports all other nodes as unreachable.
+    A fenced broker's listeners are left out, because that broker has its own finding. What a fenced broker reports
+    about other nodes is ignored too. If it is cut off from the network, it reports them all as unreachable.
     """
     reports = {each.id: each.health.report for each in snapshot.brokers if not each.is_fenced}
     return [each for each in find_unreachable(reports, FAULT_AFTER_MS) if each.listener.node in reports]

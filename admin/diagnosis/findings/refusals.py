@@ -88,8 +88,8 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
 def _has_note(key: RefusalKey) -> bool:
     """Whether `doctor` shows a note after even one rejected request of this kind.
 
-    It does for ACL denials and for rejected group members. Fenced static members are an exception, because fencing is
-    normal when a new instance starts before the old one stops.
+    The result is True for ACL denials and for rejected group members. Fenced static members are an exception, because
+    fencing is normal when a new instance starts before the old one stops.
     """
     return key.kind is RefusalKind.DENIAL or find_member_cause(key) not in (None, MemberCause.INSTANCE_ID_FENCED)
 

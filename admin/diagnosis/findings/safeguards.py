@@ -1,6 +1,6 @@
-"""Reports the brokers' active data safeguards, each with the command that resolves it.
+"""Reports the safeguards (protections against data loss) that brokers have activated, each with its remedy.
 
-`protocol/extensions/safeguards.py` defines them.
+`protocol/extensions/safeguards.py` defines the safeguards.
 """
 
 from __future__ import annotations
@@ -39,7 +39,10 @@ class Case(NamedTuple):
 
 
 def _unset_setting(case: Case) -> str:
-    """Returns the remedy for an unusable setting. The subject is `cluster KEY`, `broker ID KEY` or `topic NAME KEY`."""
+    """Returns the remedy for an unusable setting.
+
+    `case.subject` is `cluster KEY`, `broker ID KEY` or `topic NAME KEY`.
+    """
     kind, *names = case.subject.split(" ")
     if kind == "topic" and names[-1] == "log.cleanup.policy":
         own_policy = case.command("config", "set", kind, names=(names[0], "cleanup.policy=delete"))
@@ -105,7 +108,10 @@ def _return_backup_store(case: Case) -> str:
 
 
 def _return_tiered_store(case: Case) -> str:
-    """Returns the remedy for a tiered store that was replaced. The subject is `store ID`."""
+    """Returns the remedy for a broker that finds a different object store for tiered storage than it used before.
+
+    `case.subject` is `store ID`.
+    """
     setting = f"barnabas.tiered.accept.store={case.subject.removeprefix('store ')}"
     return join_steps(
         f"mount the volume on broker {case.broker}, or bring the bucket back",
@@ -151,7 +157,7 @@ def _recover_records(case: Case) -> str:
 def _keep_one_history(case: Case) -> str:
     """Returns the remedy for a partition whose replicas have different records.
 
-    This remedy is for the case that it is not yet known which brokers' replicas differ.
+    This remedy is used as long as `doctor` does not know which of the replicas differ.
     """
     return join_steps(
         advise("compare the replicas", case.command("cluster", "scrub")),

@@ -1,4 +1,7 @@
-"""Reports the results of the brokers' log scrubbers. Damage that stays unrepaired is reported as a safeguard."""
+"""Reports the results of the brokers' log scrubbers, which check stored records for corruption.
+
+Damage that stays unrepaired is reported by `safeguards.py` instead.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Checks tiered storage: whether the brokers can use their store, and whether copying advances."""
+"""Checks tiered storage: whether the brokers can use the object store, and whether segment uploads make progress."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def is_store_missing_everywhere(snapshot: Snapshot) -> bool:
-    """Whether all brokers whose settings are known are Barnabas nodes without tiered storage."""
+    """Whether no broker has tiered storage, and all are Barnabas nodes. Brokers with unknown settings are ignored."""
     known = [each.configs for each in snapshot.brokers if each.configs]
     return bool(known) and all("metrics.port" in each and STORE_ERROR_KEY not in each for each in known)
 

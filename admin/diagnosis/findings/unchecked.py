@@ -1,6 +1,6 @@
 """Reports the information that `doctor` could not collect.
 
-It also shows values that brokers of a later release report, and that this release does not understand.
+It also shows the values that this release does not understand, which brokers of a later release may report.
 """
 
 from __future__ import annotations

@@ -1,10 +1,10 @@
 """Finds topics that are less durable than the defaults of a cluster from `barnabas init`.
 
 A topic is not reported if the operator has accepted its lower durability. Each topic has its own finding, so that
-`doctor --watch` reports a new topic while others are still listed.
+`doctor --watch` sends an alert for a newly affected topic even while other topics are already reported.
 
-If the nodes have different defaults, the weakest is used. A node that has just joined already defaults to three
-replicas, but topics are not expected to have three until `cluster grow` has run.
+If the nodes have different defaults, the least durable default is used. A node that has just joined already defaults to
+three replicas, but topics are not expected to have three until `cluster grow` has run.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def count_promised_replicas(snapshot: Snapshot) -> int:
-    """Returns the replication factor that topics should have.
+    """Returns the replication factor that `doctor` expects topics to have.
 
     This is the lowest default.replication.factor among the brokers, but at most the number of brokers.
 
@@ -76,7 +76,7 @@ def _read_numbers(snapshot: Snapshot, key: str) -> list[int]:
 def _find_missing_minimum(snapshot: Snapshot, defaults: _Defaults) -> Iterator[Finding]:
     """Reports that barnabas.topic.min.replicas is not set, if the cluster's topics default to three or more replicas.
 
-    Older releases did not set this key. An explicit value of 1 is not reported.
+    In older releases, `barnabas init` did not set this key. An explicit value of 1 is not reported.
     """
     if defaults.replicas >= _GROWN_REPLICAS and any(MIN_REPLICAS in each.default_keys for each in snapshot.brokers):
         yield Finding(
