@@ -1,7 +1,7 @@
-"""Replacement addresses for brokers whose advertised addresses are unreachable from here.
+"""Replacement addresses for brokers whose advertised addresses are unreachable from this process.
 
-Kafka's old tools with `--zookeeper` never connected to a broker. So a setup that uses them may advertise `localhost`,
-although the tool runs in another container.
+Kafka's old tools with `--zookeeper` never connected to a broker. So a setup that uses these tools may have brokers that
+advertise `localhost`, although the tool runs in another container.
 """
 
 from __future__ import annotations

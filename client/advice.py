@@ -36,11 +36,11 @@ def advising_for(
     *,
     is_default_node: bool = False,
 ) -> Iterator[None]:
-    """Sets the connection options, such as the bootstrap servers, to include in suggested commands within a `with`
-    block.
+    """Sets the connection options, such as the bootstrap servers, that suggested commands include.
 
-    If `command_config` is a profile or the generated admin.properties, pass its description as `saved_as`. Suggested
-    commands then omit --command-config, because they find that file by themselves.
+    The options apply until the `with` block ends. If `command_config` is a profile or the generated admin.properties,
+    pass a description of that file as `saved_as`. Suggested commands then omit --command-config, because they find the
+    file by themselves.
     """
     _given.append(_ConnectionOptions(bootstrap, command_config, profile, saved_as, is_default_node))
     try:
@@ -53,8 +53,8 @@ def advising_for(
 def advising_viewer(bootstrap: str | None) -> Iterator[None]:
     """Sets the bootstrap address to include in the commands that a web page suggests, for the current request.
 
-    None includes no address. This process's own connection options are not used, because the user will run the commands
-    on another machine.
+    If `bootstrap` is None, the commands include no address. This process's own connection options are not used, because
+    the user will run the commands on another machine.
     """
     token = _of_viewer.set(_ConnectionOptions(bootstrap))
     try:
@@ -66,7 +66,7 @@ def advising_viewer(bootstrap: str | None) -> Iterator[None]:
 def saved_connection() -> str | None:
     """Returns a description of the profile or generated admin.properties that this command uses, or None.
 
-    Confirmation prompts show it.
+    Confirmation prompts show this description.
     """
     return _given[-1].saved_as
 
@@ -77,9 +77,10 @@ def start_advice() -> str | None:
 
 
 def command(*words: str, names: Sequence[str] = (), bootstrap: str | None = None) -> str:
-    """Returns a `barnabas` command to paste. `names` are resource names, and may contain any character.
+    """Returns a `barnabas` command line for the user to paste into a shell.
 
-    `bootstrap` replaces the address that the user gave.
+    `names` are resource names, and may contain any character. If `bootstrap` is given, the command uses that address
+    instead of the one that the user gave.
     """
     given = _given[-1]
     if (of_viewer := _of_viewer.get()) is not None:
@@ -101,7 +102,10 @@ def command(*words: str, names: Sequence[str] = (), bootstrap: str | None = None
 
 
 def shell_quote(word: str) -> str:
-    """Quotes a word for a shell. Control characters are escaped in the syntax of bash and zsh, so none is printed."""
+    """Quotes a word for a shell.
+
+    Control characters are escaped in the syntax of bash and zsh, so they are never printed raw.
+    """
     if word.isprintable():
         return shlex.quote(word)
     return f"$'{''.join(each if each.isprintable() and each not in _SPECIAL else _escape(each) for each in word)}'"

@@ -17,7 +17,7 @@ _NOT_THIS_TYPE: Final = (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.UNSUPPORTED_VER
 
 
 def find_group(client: Client, group: str) -> Group | None:
-    """Returns a group of any type and protocol; None if there is none."""
+    """Describes the group with this id, whatever its type and protocol. Returns None if there is no such group."""
     try:
         found = describe_coordinated(client, group)
         if found.state != DEAD:

@@ -1,8 +1,8 @@
-"""Runs blocking calls side by side, so that their requests share round trips.
+"""Runs blocking function calls concurrently, so that their requests share round trips.
 
-Each call has a thread, but only one runs at a time, so they need no locks. A call runs until it sends a request or
-sleeps. Once all calls are waiting, their requests are sent together, to all nodes at once and pipelined on each
-connection.
+Each call has its own thread. But only one thread runs at a time, so the calls need no locks. A call runs until it sends
+a request or sleeps. Once all calls are waiting, their requests are sent together, to all nodes at once and pipelined on
+each connection.
 """
 
 from __future__ import annotations
@@ -38,9 +38,9 @@ class Exchange:
 
 
 class Call(Generic[T]):
-    """A function call on a daemon thread, which can be paused and resumed.
+    """A function call that runs on its own thread, and can be paused and resumed.
 
-    Being a daemon, the thread does not delay the exit of an interrupted command.
+    The thread is a daemon thread, so it does not delay the exit of an interrupted command.
     """
 
     def __init__(self, function: Callable[[], T]) -> None:
@@ -118,7 +118,8 @@ def run_in_turn(functions: Sequence[Callable[[], T]]) -> Iterator[T]:
 class CallScheduler:
     """Interleaves blocking calls so that their requests can be sent together.
 
-    In each round, the calls run one at a time until each has to wait. Then all their requests are sent.
+    In each round, the calls run one at a time until each has to wait for a response or sleeps. Then all their requests
+    are sent.
     """
 
     def __init__(self, clock: Callable[[], float], sleep: Callable[[float], None]) -> None:

@@ -1,8 +1,8 @@
 """Finds each broker's host on the inter-broker listener, for `common/machines.py`.
 
 A Metadata response has only the addresses of the listener that the client uses. A Barnabas broker reports the
-inter-broker hosts of all brokers. With Apache Kafka and older releases, each running broker's settings are read
-instead.
+inter-broker hosts of all brokers. With Apache Kafka and older Barnabas releases, each running broker's settings are
+read instead.
 """
 
 from __future__ import annotations

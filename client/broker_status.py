@@ -45,9 +45,9 @@ def read_status(response: DescribeConfigsResponse, broker: int, key: str, kind: 
 
 
 def describe_apply_status(client: Client, broker: int) -> ApplyStatus | None:
-    """Returns the status of a broker's cluster file.
+    """Returns whether and how a broker has applied its cluster file, which declares resources such as topics.
 
-    Returns None if it has no such file, or is Apache Kafka or an older release.
+    Returns None if the broker has no cluster file, or runs Apache Kafka or an older Barnabas release.
     """
     try:
         return next(iter(client.retry(lambda: ask_status(client, broker, APPLY_STATUS_KEY, ApplyStatus))), None)

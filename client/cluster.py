@@ -55,7 +55,10 @@ def describe_quorum_request() -> DescribeQuorumRequest:
 
 
 def describe_quorum(client: Client, *, of_controllers: bool) -> tuple[Quorum, dict[int, list[str]]]:
-    """Returns the state of the quorum and the voters' endpoints, if the cluster reports them."""
+    """Returns the state of the controller quorum, and the voters' endpoints by node id.
+
+    The endpoints are empty if the cluster does not report them.
+    """
     request = describe_quorum_request()
 
     def attempt() -> tuple[Quorum, dict[int, list[str]]]:
@@ -97,7 +100,8 @@ def unregister_broker(client: Client, broker: int) -> None:
 def unregister_controller(client: Client, controller: int) -> None:
     """Removes a controller's registration from the cluster.
 
-    Until then, even a stopped controller keeps features from being upgraded beyond the levels that it supports.
+    As long as a controller is registered, features cannot be upgraded beyond the levels that it supports. That holds
+    even if the controller is stopped.
     """
     from protocol.messages.unregister_controller import UnregisterControllerRequest, UnregisterControllerResponse
 

@@ -43,8 +43,9 @@ def describe_configs(
 ) -> dict[Resource, list[Entry]]:
     """Returns the settings of each resource, or only the settings named in `keys`.
 
-    Each broker needs a call of its own. Topics are described by the broker `to`, so their inherited values are that
-    broker's defaults. With `skips_deleted`, unknown topics are left out instead of causing an error.
+    If the resources are brokers, call this once for each broker. Topics are described by the broker `to`, so their
+    inherited values are that broker's defaults. With `skips_deleted`, unknown topics are left out instead of causing an
+    error.
     """
     if not resources:
         return {}
@@ -83,7 +84,10 @@ def describe_broker_configs(
 
 
 def _names(resource: Resource) -> dict[str, str]:
-    """Returns the resource names to report in an authorization error."""
+    """Returns the keyword argument for `check` that names the resource in an authorization error.
+
+    For example, it returns `{"topic": "orders"}`. The result is empty unless the resource is a topic or a group.
+    """
     kind = {TOPIC: "topic", GROUP: "group"}.get(resource.type)
     return {} if kind is None else {kind: resource.name}
 
@@ -99,7 +103,9 @@ def alter_configs(
 ) -> None:
     """Sets `changes` and resets `deletions` to their defaults. Other settings are kept.
 
-    With APPEND or SUBTRACT, `changes` has the items to add to lists or to remove from them."""
+    If `operation` is APPEND or SUBTRACT, the settings must be lists. The values in `changes` are then the items to add
+    or to remove.
+    """
     from protocol.messages.incremental_alter_configs import (
         IncrementalAlterConfigsRequest,
         IncrementalAlterConfigsResponse,
@@ -123,7 +129,10 @@ def alter_configs(
 
 
 def config_resources(client: Client, resource_type: int | None = None) -> list[str]:
-    """Returns the names of the resources that have settings; without a type, the client metrics subscriptions."""
+    """Returns the names of the resources of one type that have settings.
+
+    If `resource_type` is None, it returns the names of the client metrics subscriptions.
+    """
     from protocol.messages.list_config_resources import ListConfigResourcesRequest, ListConfigResourcesResponse
 
     def attempt() -> list[str]:

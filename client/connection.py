@@ -1,9 +1,9 @@
 """A blocking connection to one node. It negotiates API versions on opening, and gets responses in request order.
 
-Every step has a deadline and raises TimeoutError after it. The owner can choose to have deadlines extended as long as
-data is being transferred. After any error the connection is unusable, because responses can no longer be matched to
-requests. The connection authenticates again before its SASL session expires (KIP-368), and notes how long the node
-throttles it (KIP-219). Counterpart: NetworkClient, for one node.
+Every step has a deadline and raises TimeoutError after it. The connection's owner can choose to have deadlines extended
+for as long as data is being transferred. After any error the connection is unusable, because responses can no longer be
+matched to requests. The connection authenticates again before its SASL session expires (KIP-368), and notes how long
+the node throttles it (KIP-219). Counterpart: NetworkClient, for one node.
 """
 
 from __future__ import annotations
@@ -50,10 +50,13 @@ PIECE_BYTES: Final = 1 << 20
 SESSION_USED: Final = (0.85, 0.95)
 """When to renew a SASL session, as a range of fractions of its lifetime.
 
-Each connection picks a random point in the range, so that they do not all renew at once.
+Each connection picks a random point in the range, so that the connections do not all renew at once.
 """
 REAUTHENTICATION_GAP_S: Final = 1.0
-"""The minimum time between two re-authentications of a connection. A broker refuses an earlier one."""
+"""The minimum time between two re-authentications of a connection.
+
+A broker refuses a re-authentication that comes sooner.
+"""
 IDLE_S: Final = 1.0
 SMALL_BYTES: Final = 32 << 10
 """How many bytes of requests can be sent without blocking, even if the node reads nothing.
@@ -92,8 +95,8 @@ class Connection:
         """Connects to a node, negotiates API versions, and logs in, all before the deadline `until`.
 
         If `login_until` is given, each completed step extends the deadline, up to that time. `connected` is an open
-        socket to use instead of connecting. If the credentials can change, pass `current_security`, which is called to
-        get them for each re-authentication.
+        socket to use instead of connecting. If the credentials can change, pass `current_security`, which is called
+        before each re-authentication to get the current credentials.
         """
         self._current_security = current_security or (lambda: security)
         self._session_due_s = math.inf
@@ -106,8 +109,9 @@ class Connection:
         self._last_correlation_id = 0
         self._ranges = BEFORE_AGREEMENT
         self._is_authenticated = False
-        """Whether the node has accepted this client. It has if a login succeeded, or if it served a request without a
-        login.
+        """Whether the node has accepted this client.
+
+        True once a login has succeeded, or once the node has served a request without a login.
         """
         self.has_fixed_deadlines = True
         """Whether deadlines stay fixed even while data is being transferred.
@@ -117,7 +121,10 @@ class Connection:
         self.transfer_s = 0.0
         """The total seconds by which this connection's deadlines were extended because data was being transferred."""
         self._acked_bytes: int | None = None
-        """The bytes that the node's kernel has acknowledged, while a large request is being sent; otherwise None."""
+        """While a large request is being sent, the number of bytes that the node has acknowledged over TCP.
+
+        Otherwise None.
+        """
         self.peer_certificate: bytes | None = None
         deadline = Deadline(clock, until, is_fixed=False, latest_s=until if login_until is None else login_until)
         self._socket = connected or open_connection(self.address, lambda: self._left(until))
@@ -139,9 +146,11 @@ class Connection:
         self.transfer_s = deadline.until_s - until
 
     def ask(self, request: Message, until: float, newest: int | None = None, oldest: int = 0) -> Message:
-        """Sends a request in the newest common version from `oldest` to `newest`, and returns the response.
+        """Sends a request and returns the response.
 
-        Raises OSError without a response, and UnsupportedVersionError without a common version.
+        It uses the newest API version from `oldest` to `newest` that both sides support.
+
+        Raises UnsupportedVersionError if there is no such version, and OSError if no response arrives.
         """
         version = self._choose_version(request, newest, oldest)
         self._renew_session(until)
@@ -196,7 +205,7 @@ class Connection:
         return key in self._ranges
 
     def newest_version(self, key: int) -> int:
-        """Returns the node's newest version of an API, or -1."""
+        """Returns the newest version of the API `key` that the node supports, or -1 if it supports none."""
         return self._ranges.get(key, (-1, -1))[1]
 
     def throttled_s(self) -> float:
@@ -251,7 +260,7 @@ class Connection:
                 return
 
     def _renew_session(self, until: float) -> None:
-        """Authenticates again if that is due. Raises OSError."""
+        """Authenticates again if the SASL session will expire soon. Raises OSError."""
         if self._clock() < self._session_due_s:
             return
         time.sleep(max(self._reauthenticated_s + REAUTHENTICATION_GAP_S - self._clock(), 0.0))
@@ -305,7 +314,7 @@ class Connection:
         return response
 
     def fileno(self) -> int:
-        """Returns the descriptor, which becomes readable when a response arrives."""
+        """Returns the socket's file descriptor, which becomes readable when a response arrives."""
         return self._socket.fileno()
 
     def _ask(self, request: Message, version: int, until: float) -> Message:

@@ -1,7 +1,8 @@
 """Finds out whether a list of groups or transactions is complete.
 
-Each broker lists the groups or transactions that it coordinates. If a partition of the internal topic has no leader, no
-broker lists its groups or transactions, and no broker reports an error. Apache Kafka's admin client has no such check.
+Each broker lists the groups or transactions that it coordinates. They are stored in an internal topic, such as
+`__consumer_offsets`. If a partition of that topic has no leader, the groups or transactions in that partition are
+missing from the list, and no broker reports an error. Apache Kafka's admin client has no such check.
 
 Commands that need the whole list, such as `group export`, wait for the partition to get a leader, and fail if it gets
 none. The check works only if the user may describe the internal topic.

@@ -1,6 +1,6 @@
 """A request deadline that is extended whenever data is transferred.
 
-So it detects a peer that has stopped responding, but tolerates a slow network.
+Such a deadline detects a peer that has stopped responding, but tolerates a slow network.
 """
 
 from __future__ import annotations
@@ -15,8 +15,8 @@ class Deadline:
     ) -> None:
         """Starts with the deadline `until_s`.
 
-        Data transfers extend the deadline, but never beyond `latest_s`. If `is_fixed` is true, they do not extend it at
-        all.
+        Data transfers extend the deadline, but never beyond `latest_s`. If `is_fixed` is true, the deadline is never
+        extended.
         """
         self._clock = clock
         self._latest_s = until_s if is_fixed else latest_s

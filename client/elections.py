@@ -22,8 +22,8 @@ def elect_leaders(
 ) -> tuple[list[TopicPartition], dict[TopicPartition, RefusedError]]:
     """Elects new leaders for the partitions.
 
-    By default, it elects each partition's preferred replica. With UNCLEAN, it elects any live replica of a leaderless
-    partition. Returns the partitions whose leader changed, and the errors of the elections that failed.
+    By default, it elects each partition's preferred replica. If `election_type` is UNCLEAN, it elects any live replica
+    of a leaderless partition. Returns the partitions whose leader changed, and the errors of the elections that failed.
     """
     wanted = [
         ElectLeadersRequest.TopicPartitions(topic=topic, partitions=numbers)
@@ -51,7 +51,7 @@ def elect_leaders(
 
 
 def find_led_by_others(client: Client, names: Sequence[str]) -> dict[TopicPartition, Partition]:
-    """Returns the partitions whose leader is not the preferred replica."""
+    """Returns the partitions of the topics `names` whose leader is not the preferred replica."""
     topics = {topic.name: topic for topic in all_topics(client)}
     return {
         TopicPartition(name, each.number): each

@@ -16,7 +16,7 @@ class UnreachableError(ClientError):
     """No node responded in time."""
 
     unanswered: object = None
-    """The request that was sent but got no response, if any. It may have taken effect."""
+    """The request that was sent but got no response, if any. The node may have executed the request nevertheless."""
 
 
 class NoNodeError(UnreachableError):
@@ -28,11 +28,14 @@ class WrongAddressError(UnreachableError):
 
 
 class NodeTlsError(WrongAddressError):
-    """TLS fails with one node, but works with another. The cause must be that node's certificate or trust store."""
+    """TLS fails with one node, but works with another.
+
+    The cause must be the failing node's certificate or trust store.
+    """
 
 
 class NoBrokersError(UnreachableError):
-    """A node responded, but knows no broker yet."""
+    """A node responded, but its metadata lists no broker yet."""
 
 
 class ThrottledError(UnreachableError):
@@ -74,7 +77,10 @@ class RefusedError(ClientError):
         }.get(code, ("cluster", None))
         is_known = operation and (name or code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
         self.missing_permission = f"{operation} {kind} {name or ''}".rstrip() if is_known else None
-        """The missing permission, if known."""
+        """For an authorization failure, the permission that is missing, such as `write topic orders`.
+
+        None if unknown.
+        """
         super().__init__(
             f"No right to {self.missing_permission}" if self.missing_permission else message or message_of(code)
         )
@@ -154,6 +160,6 @@ _PASSING: Final = frozenset(
 )
 """The error codes that this client retries.
 
-Like Kafka's admin client, it does not retry every code that the protocol calls retriable. For example,
+Like Kafka's admin client, this client does not retry every code that the protocol calls retriable. For example,
 REQUEST_TIMED_OUT and UNKNOWN_TOPIC_OR_PARTITION are left out.
 """

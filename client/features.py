@@ -21,7 +21,7 @@ class Feature(NamedTuple):
 
 
 def describe_features(client: Client, node: int = ANYONE) -> dict[str, Feature]:
-    """Returns the features that a node knows, by name. Before KRaft there were none."""
+    """Returns the features that a node knows, by name. A cluster from before KRaft has no features."""
 
     def attempt() -> dict[str, Feature]:
         response = client.ask(first_request(), ApiVersionsResponse, node)

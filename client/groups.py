@@ -1,7 +1,7 @@
 """Lists, describes and deletes groups, and reads and commits their offsets.
 
-All group types are described by one structure. `share_groups.py` and `streams_groups.py` fill it for their types, and
-`any_group.py` finds a group of unknown type. Counterpart: the group methods of KafkaAdminClient.
+The class `Group` describes groups of all types. `share_groups.py` and `streams_groups.py` build it for share and
+streams groups, and `any_group.py` finds a group of unknown type. Counterpart: the group methods of KafkaAdminClient.
 """
 
 from __future__ import annotations
@@ -49,8 +49,8 @@ class Listing(NamedTuple):
     def reads_topics(self) -> bool:
         """Whether the group consumes topics.
 
-        Some groups only use the group protocol to distribute work, such as those of Kafka Connect and of schema
-        registries.
+        Some groups, such as those of Kafka Connect and of schema registries, use the group protocol only to distribute
+        work.
         """
         return self.is_of_consumers or self.type in (SHARE, STREAMS)
 
@@ -70,7 +70,7 @@ class Tasks(NamedTuple):
 
 
 class StreamsMember(NamedTuple):
-    """The part of a member that only streams groups have."""
+    """The additional details of a group member that exist only in a streams group."""
 
     process_id: str
     topology_epoch: int
@@ -87,7 +87,7 @@ class Topology(NamedTuple):
     internal: Sequence[str]
     """The repartition and changelog topics, which the coordinator creates."""
     partitions: Mapping[str, int]
-    """The partition count of each of the topology's topics that exists."""
+    """The partition count of each topic in the topology. Topics that do not exist are left out."""
 
     def missing(self, topics: Sequence[str]) -> list[str]:
         return [topic for topic in topics if topic not in self.partitions]
@@ -110,7 +110,7 @@ class Member(NamedTuple):
     is_assignment_known: bool = True
     """Whether the member's assignment could be parsed.
 
-    The leader of a classic group may write it in a custom format.
+    The leader of a classic group may write assignments in a custom format.
     """
 
     @property
@@ -148,7 +148,7 @@ class Position(NamedTuple):
 
 
 def list_groups(client: Client, states: Collection[str] = (), types: Collection[str] = ()) -> list[Listing]:
-    """Returns the groups of consumers, in the order of their ids."""
+    """Returns the consumer groups, sorted by id."""
     return [each for each in list_all_groups(client, states, types) if each.is_of_consumers]
 
 
@@ -397,7 +397,7 @@ def delete_group(client: Client, group: str) -> None:
 def delete_offsets(client: Client, group: str, partitions: Sequence[TopicPartition]) -> dict[TopicPartition, int]:
     """Deletes a group's committed offsets for these partitions, and returns an error code for each.
 
-    Raises RefusedError for the group as a whole.
+    Raises RefusedError if the request fails for the group as a whole.
     """
     from protocol.messages.offset_delete import OffsetDeleteRequest, OffsetDeleteResponse
 

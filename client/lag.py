@@ -1,4 +1,4 @@
-"""Consumer lag: a group's position in each partition, and the member that reads it."""
+"""Consumer lag: a group's position in each partition, and the member that reads the partition."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ class PartitionLag(NamedTuple):
     partitions.
     """
     start: int | None = None
-    """The log start offset, if requested."""
+    """The log start offset. None unless the caller has asked for it."""
     sharers: Sequence[Member] = ()
     """The members of a share group that read the partition."""
 
@@ -54,8 +54,8 @@ class TotalLag(NamedTuple):
 def sum_lag(group: Group, partitions: Sequence[PartitionLag]) -> TotalLag:
     """Adds up a group's lag over `partitions`, the result of `describe_full_lag`.
 
-    A group without offsets and members has an unknown lag, not a lag of 0. Nothing shows which topics it reads, and its
-    consumers may have crashed before their first commit.
+    A group without offsets and members has an unknown lag, not a lag of 0. Nothing shows which topics such a group
+    reads, and its consumers may have crashed before their first commit.
     """
     has_known_topics = bool(partitions) or group.other_protocol is not None
     is_whole = has_known_topics and all(each.lag is not None for each in partitions)
@@ -65,9 +65,9 @@ def sum_lag(group: Group, partitions: Sequence[PartitionLag]) -> TotalLag:
 def describe_lag(client: Client, group: Group, reader: PartialReader | None = None) -> list[PartitionLag]:
     """Returns a group's lag in each partition that is assigned or has a committed offset.
 
-    The order is the same as in Kafka's consumer groups tool: each member's partitions, largest assignment first, and
-    then the unassigned partitions. If a `reader` is given, an unavailable partition does not cause an error; its end
-    offset is None.
+    The order is the same as in Kafka's consumer groups tool: first the partitions of each member, starting with the
+    member that has the most, and then the unassigned partitions. If a `reader` is given, an unavailable partition does
+    not cause an error; its end offset is None.
     """
     positions = positions_of(client, group.id, group.type)
     owners: list[tuple[Member | None, list[TopicPartition]]] = [
@@ -114,7 +114,7 @@ def _with_sharers(reach: Sequence[PartitionLag], members: Sequence[Member]) -> l
 def partitions_of(client: Client, group: Group, known: Collection[TopicPartition]) -> dict[TopicPartition, int | None]:
     """Returns all partitions of the topics that a group reads, each with its leader's id or None.
 
-    These are the topics of the partitions in `known`, and all topics that a member subscribes to, is assigned, or is
-    about to be assigned.
+    A group's topics are those of the partitions in `known`, and all topics that a member subscribes to, is assigned, or
+    is about to be assigned.
     """
     return leaders(client, {each.topic for each in known}.union(*(member.topics for member in group.members)))

@@ -1,7 +1,8 @@
 """Detects that a log was truncated below a reader's position, as after an unclean leader election (KIP-320).
 
-Without this a reader would skip the records that the new leader has written at offsets that it has already passed.
-Counterparts: OffsetsForLeaderEpochClient, SubscriptionState.maybeCompleteValidation, Metadata.updateLatestMetadata.
+After a truncation, the new leader writes new records at offsets that the reader has already passed. Without this check,
+the reader would skip those records. Counterparts: OffsetsForLeaderEpochClient,
+SubscriptionState.maybeCompleteValidation, Metadata.updateLatestMetadata.
 """
 
 from __future__ import annotations
@@ -24,9 +25,7 @@ class LeaderEpochs:
         self._positions: dict[TopicPartition, int] = {}
         """The leader epoch of the last record before each partition's position."""
         self._validated: dict[TopicPartition, int] = {}
-        """For each partition, the leader epoch in which a leader last confirmed that its log still reaches the read
-        position.
-        """
+        """For each partition, the current leader epoch when the read position was last checked for truncation."""
 
     def of_leader(self, partition: TopicPartition) -> int:
         known = self._leaders.get(partition)
@@ -35,8 +34,8 @@ class LeaderEpochs:
     def update_leader(self, partition: TopicPartition, topic_id: Uuid, epoch: int) -> bool:
         """Stores a partition's leader epoch from a Metadata response.
 
-        If a newer epoch is already known, it ignores this one and returns False. If the topic id has changed, the topic
-        was recreated, and its old epochs are forgotten.
+        If a newer epoch is already known, the given epoch is ignored and the result is False. If the topic id has
+        changed, the topic was recreated, and its old epochs are forgotten.
         """
         known_id, known_epoch = self._leaders.get(partition, (topic_id, NO_EPOCH))
         if known_id != topic_id:
@@ -47,7 +46,10 @@ class LeaderEpochs:
         return True
 
     def seek(self, partition: TopicPartition, epoch: int) -> None:
-        """Records the leader epoch of a partition's new position, which no leader has confirmed yet."""
+        """Records the leader epoch of the position after a seek.
+
+        No leader has checked that position for truncation yet.
+        """
         self._positions[partition] = epoch
         self._validated.pop(partition, None)
 
@@ -67,8 +69,9 @@ class LeaderEpochs:
     ) -> dict[TopicPartition, int]:
         """Asks the broker `leader` whether the logs of `partitions` were truncated below the read positions.
 
-        For each partition, returns the offset at which the last read record's leader epoch ends, or UNKNOWN. A position
-        beyond that offset has been truncated. Partitions with a retriable error are left out. Raises ClientError.
+        For each partition, returns the offset at which the last read record's leader epoch ends, or UNKNOWN. If the
+        read position is beyond that offset, the log was truncated. Partitions with a retriable error are left out.
+        Raises ClientError.
         """
         try:
             response = client.ask(self._request(partitions), OffsetForLeaderEpochResponse, leader, oldest=3)

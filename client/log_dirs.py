@@ -22,7 +22,10 @@ class Directory(NamedTuple):
     sizes: dict[TopicPartition, int]
     """The size in bytes of each replica in the directory."""
     future_sizes: Mapping[TopicPartition, int] = {}
-    """The replicas that are being moved here from another directory of the broker, with the bytes copied so far."""
+    """The replicas that are being moved to this directory from another one on the same broker.
+
+    Each maps to the bytes copied so far.
+    """
     is_cordoned: bool = False
 
     @property
@@ -76,9 +79,10 @@ def leader_sizes(
 def move_to_directories(
     client: Client, broker: int, paths: Mapping[TopicPartition, str]
 ) -> dict[TopicPartition, RefusedError]:
-    """Starts to move a broker's replicas into these directories, and returns the rejected ones.
+    """Starts to move a broker's replicas to the log directories in `paths`. Returns the errors of the rejected moves.
 
-    REPLICA_NOT_AVAILABLE means that the broker does not have the replica yet, and will create it in that directory.
+    REPLICA_NOT_AVAILABLE means that the broker does not have the replica yet, and will create it in the requested
+    directory.
     """
     from protocol.messages.alter_replica_log_dirs import AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse
 

@@ -1,7 +1,8 @@
 """One member of a classic group, with any protocol. Counterpart: AbstractCoordinator; KIP-345.
 
 A static member immediately replaces an earlier member with the same instance id, even if the earlier member was killed.
-Each method is one attempt, and raises ClientError. The caller decides when to try again.
+Each method of `Membership` makes one attempt, and raises ClientError if that fails. The caller decides when to try
+again.
 """
 
 from __future__ import annotations
@@ -44,7 +45,7 @@ class Membership:
     def __init__(self, options: JoinOptions, client: Client, patient: Client) -> None:
         """Creates a group member that has not joined yet.
 
-        It uses two clients. `patient` sends JoinGroup and SyncGroup, and needs a request timeout longer than a
+        The member uses two clients. `patient` sends JoinGroup and SyncGroup, and needs a request timeout longer than a
         rebalance. `client` sends all other requests.
         """
         self._options = options
@@ -61,7 +62,7 @@ class Membership:
     def others(self) -> list[bytes]:
         """Returns the protocol metadata of the group's other members, that is, those with another instance id.
 
-        During a rebalance, the coordinator reports no metadata.
+        During a rebalance, the coordinator does not report the members' metadata.
         """
         group = self._options.group
         try:
@@ -86,8 +87,8 @@ class Membership:
         If this member has to compute the assignment as the group's leader, returns each member's metadata by member id.
         Otherwise returns an empty dict.
 
-        `protocols` has the protocols to offer, as metadata by protocol name. By default, the protocol from the join
-        options is offered.
+        `protocols` has the protocols that this member offers, as a map from protocol name to metadata. By default, the
+        protocol from the join options is offered.
         """
         options = self._options
         make = JoinGroupRequest.JoinGroupRequestProtocol
@@ -111,7 +112,10 @@ class Membership:
         return {} if joined.skip_assignment else {each.member_id: each.metadata for each in joined.members}
 
     def sync(self, assignments: Mapping[str, bytes]) -> bytes:
-        """Sends SyncGroup, with the `assignments` that this member has computed, if any. Returns its own assignment."""
+        """Sends SyncGroup, and returns this member's assignment.
+
+        If this member is the group's leader, `assignments` has the assignments that it has computed, by member id.
+        """
         options = self._options
         make = SyncGroupRequest.SyncGroupRequestAssignment
         request = SyncGroupRequest(
@@ -136,7 +140,10 @@ class Membership:
         self._ask(self._client, request, HeartbeatResponse)
 
     def leave(self, client: Client) -> None:
-        """Leaves the group, unless the member has already left. Another thread may call this with its own client."""
+        """Leaves the group, unless the member has already left.
+
+        Another thread may call this if it passes a client of its own.
+        """
         options = self._options
         member = LeaveGroupRequest.MemberIdentity(member_id=self.member_id, group_instance_id=options.instance_id)
         request = LeaveGroupRequest(group_id=options.group, members=[member])

@@ -1,4 +1,4 @@
-"""Matches the names and glob patterns of a command line against the names in a cluster."""
+"""Matches the names and glob patterns that a user has typed against the names of a cluster's resources."""
 
 from __future__ import annotations
 
@@ -23,9 +23,10 @@ def is_pattern(name: str) -> bool:
 
 
 def match_names(wanted: Sequence[str], known: Collection[str], kind: str, *, with_internal: bool = False) -> list[str]:
-    """Returns the sorted known names that match names or patterns such as `order*`; all if `wanted` is empty.
+    """Returns the names in `known` that match any item of `wanted`, sorted.
 
-    Internal topics match only patterns that begin with their underscores, unless `with_internal` is set. `kind` is the
+    An item is a name, or a pattern such as `order*`. If `wanted` is empty, everything matches. Unless `with_internal`
+    is set, a pattern matches an internal topic only if it begins with the topic's leading underscores. `kind` is the
     noun for error messages, such as "topic". Raises UnknownNameError.
     """
     from fnmatch import fnmatchcase
@@ -49,7 +50,7 @@ def match_names(wanted: Sequence[str], known: Collection[str], kind: str, *, wit
 
 
 def unknown_name_error(name: str, known: Iterable[str], kind: str) -> UnknownNameError:
-    """Returns the error for an unknown name, with a suggestion."""
+    """Returns the error for an unknown name, with a "did you mean" suggestion from `known`."""
     names = list(known)
     why = did_you_mean(name, names) if names else NONE
     return UnknownNameError(f"There is no {kind} {name}{why}")

@@ -1,4 +1,4 @@
-"""Reads and combines the brokers' evidence about disks and listeners, for `doctor`, `join` and `can-stop`."""
+"""Reads and combines the brokers' health reports about disks and listeners, for `doctor`, `join` and `can-stop`."""
 
 from __future__ import annotations
 
@@ -26,8 +26,8 @@ class UnreachableListener(NamedTuple):
 def ask_health(client: Client, broker: int) -> HealthStatus | None:
     """Returns a broker's health status, or None if the broker has none or denies the request.
 
-    Apache Kafka and older releases have no health status. They may deny the request even to a user who may describe the
-    cluster.
+    Apache Kafka and older Barnabas releases have no health status. Such brokers may deny the request even to a user who
+    may describe the cluster.
     """
     try:
         return next(iter(ask_status(client, broker, HEALTH_STATUS_KEY, HealthStatus)), None)
@@ -38,8 +38,8 @@ def ask_health(client: Client, broker: int) -> HealthStatus | None:
 def find_unreachable(reports: Mapping[int, HealthReport], after_ms: int) -> list[UnreachableListener]:
     """Returns the listeners that at least one node has been unable to reach for `after_ms`.
 
-    If several nodes report the same listener, the result has the details from one report. A node that was able to reach
-    the listener in the past is preferred.
+    If several nodes report the same listener, the result has the details from only one report. It prefers the report of
+    a node that was able to reach the listener in the past.
     """
     failures: dict[tuple[int, str], dict[int, ListenerHealth]] = {}
     for witness, report in reports.items():

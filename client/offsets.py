@@ -22,19 +22,22 @@ _SINCE: Final = {MAX_TIMESTAMP: 7, EARLIEST_LOCAL: 8, LATEST_TIERED: 9}
 CLIENT: Final = -1
 """The replica id of a consumer."""
 ANY_REPLICA: Final = -2
-"""The replica id for debugging requests. With it, followers also answer ListOffsets, with their log end offset."""
+"""The replica id for debugging requests.
+
+With this id, a follower also answers ListOffsets, and reports its log end offset.
+"""
 READ_COMMITTED: Final = 1
 UNKNOWN: Final = -1
 
 Offsets: TypeAlias = dict[TopicPartition, int]
 EndOffset: TypeAlias = ListOffsetsResponse.ListOffsetsPartitionResponse
 EndOffsets: TypeAlias = dict[str, list[EndOffset]]
-"""By topic, the end offset or the error of each partition, as a broker has sent them."""
+"""A broker's ListOffsets results by topic. Each result has one partition's end offset or error code."""
 
 
 class Offset(NamedTuple):
     offset: int
-    """The offset that was found, or UNKNOWN if no record is as late as the requested time."""
+    """The offset that was found, or UNKNOWN if no record has a timestamp at or after the requested time."""
     timestamp: int
 
 
@@ -44,7 +47,7 @@ def leaders(client: Client, topics: Collection[str], operation: str = "describe"
     Topics that do not exist are left out.
 
     `operation` is the permission to name in the error if access is denied. Pass the one that you need next, such as
-    `read`, because it implies Describe.
+    `read`, because that permission also implies Describe.
     """
     wanted = [MetadataRequest.MetadataRequestTopic(name=name) for name in sorted(topics)]
     request = MetadataRequest(topics=wanted, allow_auto_topic_creation=False)
@@ -71,7 +74,8 @@ def list_offsets(
 
     `wanted` maps partitions to a time in milliseconds, or to a special timestamp such as LATEST.
 
-    Partitions without a leader are left out. With READ_COMMITTED, a log ends at its last stable offset.
+    Partitions without a leader are left out. If `isolation` is READ_COMMITTED, the last stable offset counts as the end
+    of a log.
     """
 
     def attempt() -> dict[TopicPartition, Offset]:
@@ -136,9 +140,10 @@ def offsets_from(
 def end_offsets_from(
     client: Client, broker: int, wanted: Mapping[str, Sequence[int]], isolation: int = 0
 ) -> EndOffsets:
-    """Asks one broker for the end offsets of partitions, which are given by topic.
+    """Asks one broker for the end offsets of partitions. `wanted` has the partition numbers by topic.
 
-    For thousands of partitions this is much cheaper than `offsets_from`, because it builds no key for each.
+    For thousands of partitions this is much cheaper than `offsets_from`, because it does not build a `TopicPartition`
+    for each partition.
     """
     entries = {
         number: ListOffsetsRequest.ListOffsetsPartition(partition_index=number, timestamp=LATEST)

@@ -1,8 +1,8 @@
 """Reads from the brokers that respond, for displays that must work during an outage.
 
-The rest of this package needs a response from every broker involved, and retries for a minute. This module does not ask
-a failed broker again, and leaves that broker's part out of the result. So never use its results to decide on a change
-to the cluster.
+The rest of this package needs a response from every broker involved, and retries for a minute. Once a request to a
+broker has failed, this module does not ask that broker again, and leaves that broker's part out of the result. So never
+use this module's results to decide on a change to the cluster.
 """
 
 from __future__ import annotations
@@ -69,7 +69,10 @@ class PartialReader:
         found: dict[str, Listing] = {}
 
         def list_at(broker: int) -> str | None:
-            """Adds one broker's groups to `found`. Returns the broker's name if it is still loading them."""
+            """Adds one broker's groups to `found`.
+
+            Returns the broker's name if the broker is still loading its groups, and otherwise None.
+            """
             try:
                 found.update((each.id, each) for each in list_groups_at(self._client, broker, types=types))
             except RefusedError as error:

@@ -1,8 +1,8 @@
 """An idempotent producer for callers that have many records at once and wait for their offsets.
 
-It sends one batch for each partition at a time, with acks=all. It retries a batch with the same sequence number, so the
-broker stores it once. A `Producer` serves one thread at a time, with any `Client` of its cluster and login.
-Counterparts: KafkaProducer, Sender, TransactionManager.
+It sends one batch for each partition at a time, with acks=all. A retry uses the same sequence number, so the broker
+stores the batch only once. Only one thread at a time may use a `Producer`. Each call may pass a different `Client`, as
+long as the cluster and the login are the same. Counterparts: KafkaProducer, Sender, TransactionManager.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ _UNDECIDED: Final = (
     ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND,
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
 )
-"""The error codes that the producer retries, in addition to those that the admin client retries."""
+"""The error codes that the producer retries, in addition to those that `Client.retry` always retries."""
 _TOO_LARGE: Final = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
 
 
@@ -61,7 +61,7 @@ class NewRecord(NamedTuple):
     key: bytes | None
     value: bytes | None
     partition: int | None = None
-    """The partition to write to. With None, the key decides, as in Java's producers."""
+    """The partition to write to. If None, the partition is chosen by the record's key, as in Java's producers."""
     headers: Sequence[Header] = ()
     timestamp: int | None = None
 
@@ -94,7 +94,7 @@ class _Batch:
 
 
 class _Call:
-    """The state of one `write`."""
+    """The state of one call of `Producer.write`: its records, the batches still to send, and the outcomes so far."""
 
     def __init__(self, topic: str, records: Sequence[NewRecord], now_ms: int) -> None:
         self.topic = topic
@@ -117,7 +117,7 @@ class _Call:
 
 
 class PendingWrite(NamedTuple):
-    """A write whose first request is in flight."""
+    """A write that `Producer.begin` has started, and whose first Produce request is in flight."""
 
     call: _Call
     connection: Connection
@@ -136,7 +136,8 @@ class Producer:
         """Writes records to a topic, and returns each record's metadata or error. Records of one partition keep their
         order.
 
-        A record that fails with UnreachableError may be in the log. Raises ClientError if the topic cannot be used.
+        A record that fails with UnreachableError may have been written nevertheless. Raises ClientError if the topic
+        cannot be used.
         """
         named = max((each.partition for each in records if each.partition is not None), default=0)
         if named >= len(self._leaders_of(client, topic)):
@@ -151,7 +152,8 @@ class Producer:
         This works only if the records are small and all go to one leader whose connection is ready. If not, it returns
         None, and the caller must use `write`.
 
-        To finish a pending write, call `receive` once its connection is readable, or call `resume`, which blocks.
+        To finish a pending write, call `receive` once its connection is readable. Alternatively, call `resume`, which
+        blocks.
         """
         since, known = self._leaders.get(topic, (0.0, {}))
         is_known = self._identity is not None and 0 <= self._clock() - since < LEADERS_S

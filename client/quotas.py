@@ -33,7 +33,8 @@ def describe_quotas(
 ) -> list[tuple[dict[str, str | None], dict[str, float]]]:
     """Returns each entity that matches `wanted`, with its quotas.
 
-    With `is_strict`, an entity is left out if it also has an entity type that `wanted` does not name.
+    With `is_strict`, an entity is left out if it has an entity type that `wanted` does not name. For example, asking
+    only for a user then omits the quotas for combinations of that user and a client id.
     """
     components = [
         DescribeClientQuotasRequest.ComponentData(

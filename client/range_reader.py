@@ -1,4 +1,6 @@
-"""Reads ranges of offsets completely. An empty fetch response is never treated as the end of a range.
+"""Reads all records in given offset ranges of partitions.
+
+An empty fetch response is never treated as the end of a range.
 
 A broker returns no records while it waits for tiered storage or a quota, and a new leader's log may seem shorter for a
 moment. So reading stops early only if the leader's start and end offsets show that the records are gone.
@@ -31,14 +33,14 @@ class Missing(Enum):
 class RangePart(NamedTuple):
     """The next piece of an offset range, as one fetch returned it.
 
-    Its first and last batch may have records outside `offsets`.
+    The first and the last fetched batch may have records outside `offsets`.
     """
 
     offsets: range
     fetched: Fetched
     missing: Missing | None = None
     log_start: int = 0
-    """The log start offset, which is set only if the offsets were deleted."""
+    """The partition's log start offset. It is set only if the records in `offsets` were deleted."""
 
     @property
     def partition(self) -> TopicPartition:
@@ -83,7 +85,7 @@ class RangeReader:
         self._reader.close()
 
     def read(self, ranges: Mapping[TopicPartition, range]) -> Iterator[RangePart]:
-        """Yields the parts of each range in order. Raises ClientError."""
+        """Reads each partition's offset range, and yields the fetched pieces in offset order. Raises ClientError."""
         for partition in list(self._remaining):
             self.drop(partition)
         self._remaining = {partition: offsets for partition, offsets in ranges.items() if offsets}
@@ -103,7 +105,7 @@ class RangeReader:
                 raise UnreachableError(f"{next(iter(self._remaining))} cannot be read: {cause}")
 
     def read_first_parts(self, ranges: Mapping[TopicPartition, range]) -> Iterator[RangePart]:
-        """Yields as much of each range as one fetch brings. Raises ClientError."""
+        """Yields only the start of each partition's offset range: as much as one fetch returns. Raises ClientError."""
         for part in self.read(ranges):
             self.drop(part.partition)
             yield part

@@ -1,8 +1,10 @@
-"""Fetches partitions from their leaders without a group, so it leaves no state in the cluster.
+"""Fetches partitions from their leaders without joining a consumer group.
 
-Each leader has its own connection with one request in flight, and the next request is sent before the caller processes
-the last response. Retriable errors are reported and retried. A new leader first confirms each position
-(`leader_epochs.py`). Counterparts: Fetcher, FetchRequestManager.
+Reading therefore leaves no state in the cluster.
+
+The reader has one connection to each leader, with one request in flight. The next request is sent before the caller
+processes the last response. Retriable errors are reported and retried. After a leader change, the reader first asks the
+new leader whether the log was truncated (`leader_epochs.py`). Counterparts: Fetcher, FetchRequestManager.
 """
 
 from __future__ import annotations
@@ -30,7 +32,7 @@ from protocol.schema import UnsupportedVersionError
 NAMES_TOPICS: Final = 12
 """The last Fetch version that identifies topics by name."""
 SILENCE_S: Final = 10.0
-"""How long past a fetch's maximum wait the reader waits for the broker's response to begin."""
+"""How long the reader waits for a fetch response to begin, in addition to the fetch request's maximum wait."""
 RESPONSE_TIMEOUT_S: Final = 30.0
 """How long a response may stall once it has begun."""
 PAUSE_S: Final = 0.2
@@ -41,7 +43,7 @@ MISSING_S: Final = 5.0
 A new topic may briefly be unknown to some brokers.
 """
 WAITING_S: Final = 2.0
-"""How long a broker may return empty fetches, although it has records, before the reader reports the wait."""
+"""How long a broker may return empty fetches, although it has records, before the reader reports the delay."""
 FOLLOWER_S: Final = 300.0
 """How long the reader fetches from a follower before it asks the leader again.
 
@@ -61,7 +63,7 @@ class FetchConfig(NamedTuple):
     creates_topics: bool = False
     """Whether the cluster may auto-create a missing topic."""
     idle_wait_ms: int = 0
-    """The upper limit for a fetch request's maximum wait, which doubles after each empty response.
+    """The upper limit for a fetch request's maximum wait. The reader doubles the wait after each empty response.
 
     A long wait adds no latency, because a broker responds as soon as a record arrives.
     """
@@ -81,7 +83,7 @@ class _BrokerConnection:
         self.asked: dict[TopicPartition, int] = {}
         """The fetch offsets of the request in flight."""
         self.due = 0.0
-        """The deadline for the response to begin."""
+        """The deadline for the fetch response to begin."""
         self.wait_ms = 0
         """The maximum wait of the last fetch request. It is reset to 0 when a response has records."""
         self.withholding_since_s: float | None = None
@@ -113,21 +115,29 @@ class Reader:
         """Each partition's next offset, or EARLIEST or LATEST. Partitions that returned records most recently come
         last."""
         self._brokers: dict[TopicPartition, int] = {}
-        """The broker that each partition is read from, as far as it is known."""
+        """The broker that each partition is read from, where that broker is known."""
         self._followed: dict[TopicPartition, float] = {}
-        """Partitions that are fetched from a nearby follower (KIP-392), and until when."""
+        """The partitions that are fetched from a nearby follower (KIP-392).
+
+        Each maps to the time to ask the leader again.
+        """
         self._epochs = LeaderEpochs()
         self._connections: dict[int, _BrokerConnection] = {}
         self._missing: dict[str, float] = {}
         """The time since which each missing topic has been unknown."""
         self._looks_next = 0.0
         self.discarded_bytes = 0
-        """The bytes of records that were discarded because they arrived after a seek or a drop of their partition."""
+        """The bytes of fetched records that were discarded because they arrived too late.
+
+        They arrived after the caller had changed the partition's position, or had stopped reading the partition.
+        """
 
     def add(self, positions: Mapping[TopicPartition, int], epochs: Mapping[TopicPartition, int] | None = None) -> None:
-        """Adds partitions or seeks in them: to offsets, EARLIEST or LATEST.
+        """Starts reading partitions, or seeks in those that are already being read.
 
-        `epochs` are the leader epochs of the records before the offsets, where they are known."""
+        Each value in `positions` is an offset, EARLIEST or LATEST. `epochs` has the leader epoch of the record before
+        each offset, where that is known.
+        """
         self._positions |= positions
         for partition in positions:
             self._epochs.seek(partition, (epochs or {}).get(partition, NO_EPOCH))
@@ -170,7 +180,7 @@ class Reader:
     def read(self, timeout_s: float) -> list[Fetched]:
         """Returns the fetched data. If there is none yet, waits up to `timeout_s`.
 
-        A partition's non-retriable error is returned as an item too, and the reader drops that partition. A missing
+        A partition's non-retriable error is returned as a `Fetched` too, and the reader drops that partition. A missing
         topic is reported but not dropped, because it may still be created. Raises ClientError if authentication fails.
         """
         fetched = self._find_brokers()
@@ -253,7 +263,7 @@ class Reader:
         return []
 
     def _resolve_offsets(self) -> None:
-        """Resolves EARLIEST and LATEST to offsets at the leaders."""
+        """Replaces each position that is EARLIEST or LATEST with the real offset, by asking the partition's broker."""
         places: dict[int, dict[TopicPartition, int]] = {}
         for partition, position in self._positions.items():
             if position < 0 and partition in self._brokers:
@@ -299,7 +309,7 @@ class Reader:
         return Fetched(partition, self._positions.pop(partition), error_code=error_code)
 
     def _disconnect(self, broker: int, why: str) -> None:
-        """Closes a connection, and forgets the leaders of its partitions."""
+        """Closes the connection to a broker. The leaders of the partitions read from it will be looked up again."""
         self._on_error(f"broker {broker}: {why}")
         link = self._connections.pop(broker, None)
         if link is not None:
@@ -347,8 +357,8 @@ class Reader:
     def _is_in_the_way(self, link: _BrokerConnection, positions: Mapping[TopicPartition, int]) -> bool:
         """Whether a fetch request in flight would delay reading from the offsets in `positions`.
 
-        It would if it has a longer wait than usual, and does not ask for all of these offsets. A fetch cannot be
-        cancelled, so the caller must then close the connection.
+        The result is True if the request has a longer maximum wait than usual, and does not already ask for all of
+        these offsets. A fetch cannot be cancelled, so the caller must then close the connection.
         """
         is_long = link.sent is not None and link.wait_ms > self._config.max_wait_ms
         return is_long and not positions.items() <= link.asked.items()

@@ -17,8 +17,8 @@ def delete_records(
 ) -> tuple[dict[TopicPartition, int], dict[TopicPartition, RefusedError]]:
     """Deletes the records before an offset in each partition.
 
-    Returns the new log start offsets, and the partitions that were rejected or stayed unavailable. One partition does
-    not hold up the others.
+    Returns the new log start offsets, and the errors of the partitions that were rejected or stayed unavailable. A
+    failure in one partition does not stop the deletion in the others.
     """
     begins: dict[TopicPartition, int] = {}
     refused: dict[TopicPartition, RefusedError] = {}

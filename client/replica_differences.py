@@ -1,4 +1,4 @@
-"""Sends the requests that list, read and resolve replicas with different records. Apache Kafka has no counterpart."""
+"""Sends the requests that list, read and repair replicas whose records differ. Apache Kafka has no counterpart."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class ReportedDifferences(NamedTuple):
     silent: list[int]
     """The brokers that are down or unreachable. They may know of further differences between replicas."""
     older: list[int]
-    """The brokers that respond but do not compare replicas, such as older releases."""
+    """The brokers that respond but do not compare replicas, for example because they run an older release."""
 
 
 def describe_differences(client: Client) -> ReportedDifferences:
@@ -55,8 +55,10 @@ def describe_differences(client: Client) -> ReportedDifferences:
 def read_replica(
     client: Client, broker: int, name: TopicPartition, offset: int, count: int
 ) -> list[tuple[RecordBatch, Record]]:
-    """Returns up to `count` committed records of one replica, which need not be the leader. Transaction markers count
-    as records."""
+    """Reads up to `count` committed records from the replica on `broker`, starting at `offset`.
+
+    The broker need not be the leader. Transaction markers count as records.
+    """
     found: list[tuple[RecordBatch, Record]] = []
     while len(found) < count:
         try:
@@ -84,7 +86,10 @@ def _fetch(client: Client, broker: int, name: TopicPartition, offset: int) -> by
 
 
 def call_recopy(client: Client, broker: int, call: RecopyLog) -> RecopyReply:
-    """Sends a broker a `RecopyLog` request, and returns its reply. The client's id must be PRIVATE_CLIENT_ID."""
+    """Sends a broker the `RecopyLog` request of `barnabas cluster keep-replica`, and returns its reply.
+
+    The client's id must be PRIVATE_CLIENT_ID.
+    """
 
     def attempt() -> BarnabasBackupResponse:
         response = client.ask(BarnabasBackupRequest(call=to_msgpack(call)), BarnabasBackupResponse, broker)

@@ -1,4 +1,4 @@
-"""Asks a broker for its time series."""
+"""Asks a broker for the metrics that it has recorded over time."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def with_series_access(settings: Settings) -> Settings:
 def ask_series(client: Client, broker: Address, call: ReadSeries) -> SeriesReply | None:
     """Reads time series from a broker, without retries. Returns None for Apache Kafka and releases up to 0.6.
 
-    The client needs the settings of `with_series_access`. Raises ClientError.
+    The client needs the settings returned by `with_series_access`. Raises ClientError.
     """
     try:
         response = client.ask_at(broker, BarnabasBackupRequest(call=to_msgpack(call)), BarnabasBackupResponse)

@@ -1,7 +1,7 @@
 """The properties of Kafka's admin client that apply to this client.
 
-Unsupported security settings are rejected, because failing is better than silently not encrypting. Counterpart:
-`AdminClientConfig`.
+Unsupported security settings are rejected, because an error is better than a connection that is unencrypted without the
+user's knowledge. Counterpart: `AdminClientConfig`.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ class Settings(NamedTuple):
     api_timeout_s: float = 60.0
     """The timeout of a call, including retries."""
     contact_timeout_s: float = 60.0
-    """The timeout of a call while no node has responded yet, as with a wrong address."""
+    """The timeout of a call while no node has responded yet, for example because the bootstrap address is wrong."""
     setup_timeout_s: float = 10.0
     """The longest timeout of one connection attempt."""
     first_setup_timeout_s: float = math.inf
@@ -38,7 +38,7 @@ class Settings(NamedTuple):
     backoff_s: float = 0.1
     backoff_max_s: float = 1.0
     security: Outgoing = OPEN
-    """The TLS trust and the credentials."""
+    """The TLS settings, such as the trust store, and the credentials."""
     has_fixed_deadlines: bool = False
     """Whether timeouts stay fixed even while data is being transferred.
 
@@ -54,7 +54,7 @@ _TIMES: Final = {
     "retry.backoff.max.ms": "backoff_max_s",
 }
 KEYS: Final = (*_TIMES, "client.id")
-"""The keys that apply with every security protocol."""
+"""The client property keys that apply with every security protocol."""
 _SECURED: Final = (
     *("sasl.jaas.config", "sasl.mechanism", "ssl.keystore.key", "ssl.keystore.location"),
     *("ssl.truststore.certificates", "ssl.truststore.location"),
@@ -71,7 +71,7 @@ def settings_of(properties: Mapping[str, str], defaults: Settings = Settings()) 
 
 
 def with_timeouts(properties: Mapping[str, str], defaults: Settings) -> Settings:
-    """Returns the settings with the timeouts and the client id of the properties. Raises ClientError."""
+    """Returns a copy of `defaults` with the timeouts and the client id that `properties` set. Raises ClientError."""
     changes: dict[str, float | str] = {}
     for key, field in _TIMES.items():
         if key in properties:

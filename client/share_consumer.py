@@ -1,8 +1,8 @@
 """A member of a share group: it acquires records, and acknowledges them. Not thread-safe.
 
 It acquires no more records than its caller asks for (KIP-1206). librdkafka is not used, because it always acquires
-whole batches. The surplus records would have to be released unread, which raises their delivery count and eventually
-gets them archived. Counterpart: KafkaShareConsumer.
+whole batches. The surplus records would have to be released unread, which raises their delivery count until the broker
+eventually archives them. Counterpart: KafkaShareConsumer.
 """
 
 from __future__ import annotations
@@ -53,7 +53,10 @@ _BEGIN_AGAIN: Final = (
 
 class Acknowledgement(IntEnum):
     GAP = 0
-    """The offset has no record to deliver. It holds a transaction marker, or compaction has removed its record."""
+    """The offset has no record to deliver.
+
+    Either a transaction marker is at this offset, or compaction has removed the record.
+    """
     ACCEPT = 1
     RELEASE = 2
     REJECT = 3
@@ -66,7 +69,8 @@ class AcquiredRecords(NamedTuple):
     data: Buffer
     """The fetched batches.
 
-    They may also contain records outside the acquired offset ranges (`runs`), which do not belong to this member.
+    The batches may also contain records outside the acquired offset ranges (`runs`). This member has not acquired those
+    records.
     """
     runs: list[ShareFetchResponse.AcquiredRecords]
 
@@ -98,7 +102,7 @@ class ShareConsumer:
         self._assignment: list[ShareGroupHeartbeatResponse.TopicPartitions] = []
         self._ids: dict[str, Uuid] = {}
         self._leaders: dict[TopicPartition, int] | None = None
-        """The leaders of the assigned partitions. None triggers a lookup."""
+        """The leaders of the assigned partitions. None if they must be looked up again."""
         self._sessions: dict[int, _Session] = {}
         self._acquired_at: dict[TopicPartition, int] = {}
         self._turn = 0
@@ -130,8 +134,10 @@ class ShareConsumer:
             return []
 
     def acknowledge(self, partition: TopicPartition, outcomes: Mapping[int, Acknowledgement]) -> None:
-        """Sends the outcomes of acquired offsets to the leader. If that fails, the error goes to `on_error`, and the
-        records may be delivered again."""
+        """Sends the acknowledgements for acquired records, given by offset, to the partition's leader.
+
+        If that fails, the error goes to `on_error`, and the records may be delivered again.
+        """
         make = ShareAcknowledgeRequest
         batches = [
             make.AcknowledgementBatch(first_offset=first, last_offset=last, acknowledge_types=[int(outcome)])
@@ -268,7 +274,10 @@ def _concatenate(data: RecordBytes) -> Buffer:
 
 
 def _runs(outcomes: Mapping[int, Acknowledgement]) -> Iterator[tuple[int, int, Acknowledgement]]:
-    """Yields the first offset, last offset and outcome of each run of consecutive offsets with one outcome."""
+    """Merges consecutive offsets that have the same acknowledgement into ranges.
+
+    Yields (first offset, last offset, acknowledgement) for each range.
+    """
     numbered = enumerate(sorted(outcomes))
     for (_, outcome), run in groupby(numbered, lambda pair: (pair[1] - pair[0], outcomes[pair[1]])):
         offsets = [offset for _, offset in run]

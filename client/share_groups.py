@@ -1,7 +1,7 @@
 """Describes share groups (KIP-932), and reads, sets and deletes their start offsets.
 
 The group has finished with all records before a start offset, and possibly with some after it. So the lag cannot be
-computed from the offset, and the coordinator reports it.
+computed from the start offset. The coordinator reports the lag instead.
 """
 
 from __future__ import annotations
@@ -71,8 +71,9 @@ def describe_once(client: Client, coordinator: Node, group: str) -> Group:
 
 
 def start_offsets(client: Client, group: str) -> dict[TopicPartition, Position | None]:
-    """Returns a share group's start offset in each partition that it knows, or None where the leader has not stored
-    one yet.
+    """Returns a share group's start offsets, for all partitions that the group knows.
+
+    A partition's value is None if its leader has not stored a start offset yet.
     """
 
     def attempt() -> dict[TopicPartition, Position | None]:
@@ -107,7 +108,8 @@ def positions_in(
 def alter_start_offsets(client: Client, group: str, offsets: Mapping[TopicPartition, int]) -> None:
     """Sets the start offsets of a share group that has no members. A missing group is created.
 
-    This also discards the state of the later records: which of them were acknowledged, and their delivery counts.
+    This also discards the state of the records after the start offsets: which of them were acknowledged, and their
+    delivery counts.
     """
     make = AlterShareGroupOffsetsRequest.AlterShareGroupOffsetsRequestPartition
     topics = [
@@ -138,7 +140,7 @@ def delete_start_offsets(client: Client, group: str, topics: Collection[str]) ->
     """Deletes a share group's start offsets in all partitions of these topics, and returns an error code for each
     topic.
 
-    Raises RefusedError for the group as a whole.
+    Raises RefusedError if the request fails for the group as a whole.
     """
     make = DeleteShareGroupOffsetsRequest.DeleteShareGroupOffsetsRequestTopic
     request = DeleteShareGroupOffsetsRequest(group_id=group, topics=[make(topic_name=each) for each in sorted(topics)])

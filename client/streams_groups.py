@@ -1,4 +1,7 @@
-"""Streams groups (KIP-1071): their topology, and their members' tasks. They commit offsets as consumer groups do."""
+"""Streams groups (KIP-1071): their topology, and their members' tasks.
+
+These groups commit offsets as consumer groups do.
+"""
 
 from __future__ import annotations
 
@@ -70,8 +73,8 @@ def _partitions(
 ) -> list[TopicPartition]:
     """Returns the partitions that these Streams tasks read.
 
-    A task with partition number N reads partition N of each input topic of its subtopology. Topics with too few
-    partitions are skipped.
+    A task with partition number N reads partition N of each input topic of its subtopology. An input topic that has no
+    partition N is skipped.
     """
     return [
         TopicPartition(topic, task.partition)

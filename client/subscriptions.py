@@ -20,8 +20,8 @@ def ask_subscriptions(client: Client, broker: int, types: Mapping[str, str]) -> 
     """Returns the topics that each group's members read, by group id. `types` maps the ids of the wanted groups to
     their group types.
 
-    A group's value is None if the user may not describe one of its topics. A group with any other error is left out.
-    Raises ClientError if the broker does not respond.
+    A group's value is None if the user may not describe one of the group's topics. A group with any other error is left
+    out. Raises ClientError if the broker does not respond.
     """
     found: Subscriptions = {}
     # Brokers before Kafka 3.8 do not report the type of a group.

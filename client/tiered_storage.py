@@ -1,4 +1,8 @@
-"""The remote sizes, the copy lag and the objects of tiered partitions. Only Barnabas reports them."""
+"""Reads the state of partitions in tiered storage. Only Barnabas reports it.
+
+This covers each partition's size in the object store, how far uploads lag behind, and whether its remote segments
+exist.
+"""
 
 from __future__ import annotations
 

@@ -21,7 +21,9 @@ T = TypeVar("T")
 
 
 def ask_time_lags(client: Client, broker: int, group: str | None = None) -> list[GroupLag]:
-    """Returns the time lag of all groups that a broker coordinates, or of one group with its partitions.
+    """Returns the time lag of all groups that a broker coordinates.
+
+    If `group` is given, it returns only that group, and includes the lag in each partition.
 
     Nothing is retried.
     """
@@ -59,9 +61,9 @@ def _ask(client: Client, broker: int, tag: Tag, query: LagQuery, kind: type[list
 
 
 def describe_time_lag(client: Client, group: Group) -> GroupLag | None:
-    """Returns a group's lag in time.
+    """Returns a group's lag measured in time.
 
-    Returns None instead of failing if it is unknown, so that a display can still show the offsets.
+    If the lag is unknown, it returns None instead of failing, so that a display can still show the offsets.
     """
     try:
         return next(iter(ask_time_lags(client, group.coordinator.id, group.id)), None)

@@ -1,4 +1,4 @@
-"""Decodes a broker's report, which may come from a later release.
+"""Decodes a broker's status report. The broker may run a later release than this client.
 
 Unknown fields and rows are kept instead of causing an error.
 """
@@ -19,7 +19,7 @@ T = TypeVar("T")
 class Report(Generic[T]):
     value: T
     unknown_rows: list[Any]
-    """The rows of a list report that this release cannot decode, for example because their kind is new."""
+    """If the report is a list, the rows that this release cannot decode, for example because their kind is new."""
     unknown_fields: dict[str, Any]
     """The fields that this release does not know, by path, such as `.report.disks.queue_length`.
 

@@ -71,8 +71,8 @@ class NewTopic(NamedTuple):
 class _Sender:
     """Sends requests that change topics, and remembers whether one of them got no response.
 
-    That request may have succeeded. The caller needs to know this if its retry is rejected, for example with "topic
-    already exists".
+    A request without a response may have succeeded. Its retry can then be rejected, for example with "topic already
+    exists", and the caller needs to know that the first attempt may have caused this.
     """
 
     def __init__(self, client: Client) -> None:
@@ -88,7 +88,7 @@ class _Sender:
 
 
 def topic_names(client: Client) -> list[str]:
-    """Returns the names of all topics, in order."""
+    """Returns the names of all topics, sorted."""
 
     def attempt() -> list[str]:
         response = client.ask(MetadataRequest(topics=None, allow_auto_topic_creation=False), MetadataResponse)
@@ -99,7 +99,7 @@ def topic_names(client: Client) -> list[str]:
 
 
 def all_topics(client: Client) -> list[Topic]:
-    """Returns all topics with their partitions, in order, by one request."""
+    """Returns all topics with their partitions, sorted by name. It sends only one request."""
     topics = client.retry(lambda: _describe_by_metadata(client, None))
     return sorted(topics, key=lambda topic: topic.name)
 
@@ -108,7 +108,7 @@ def find_hidden_topics(client: Client, names: Collection[str]) -> list[str]:
     """Returns the topics in `names` that the user may not describe.
 
     The permission is tested with a ListOffsets request, which can go to any broker. A Metadata request would work too,
-    but its denial would look like a failing application to the cluster's operator.
+    but the cluster's operator would take a denied Metadata request as the sign of a failing application.
     """
     if not names:
         return []
@@ -210,9 +210,10 @@ def _topics_in(response: MetadataResponse, *, is_lenient: bool) -> list[Topic]:
 
 
 def partitions_to_write(client: Client, topic: str) -> tuple[int, bool]:
-    """Returns a topic's partition count, and whether this call auto-created the topic, as a producer would.
+    """Returns (a topic's partition count, whether this call has auto-created the topic).
 
-    Raises RefusedError if it does not exist.
+    A missing topic is auto-created if the cluster allows that, as it would be for a producer. Raises RefusedError if
+    the topic still does not exist then.
     """
     wanted = [MetadataRequest.MetadataRequestTopic(name=topic)]
     creates = False
@@ -243,7 +244,7 @@ def partitions_to_write(client: Client, topic: str) -> tuple[int, bool]:
 def create_topic(client: Client, topic: NewTopic, *, validate_only: bool = False) -> tuple[int, int]:
     """Creates a topic, and returns its partition count and replication factor.
 
-    Both are -1 if the user may not see its settings.
+    Both numbers are -1 if the user may not see the topic's settings.
     """
     sender = _Sender(client)
 
@@ -258,7 +259,7 @@ def create_topic(client: Client, topic: NewTopic, *, validate_only: bool = False
 def create_topics(
     client: Client, topics: Sequence[NewTopic], *, validate_only: bool = False
 ) -> dict[str, RefusedError]:
-    """Creates topics in batches, and returns the refusals by name."""
+    """Creates topics in batches, and returns the errors of the rejected ones, by topic name."""
 
     def attempt(sender: _Sender, batch: Sequence[NewTopic]) -> dict[str, RefusedError]:
         results = [each for each in _create(sender, batch, validate_only) if each.error_code]
@@ -277,8 +278,9 @@ def create_topics(
 
 
 def _batches(topics: Sequence[NewTopic]) -> Iterator[list[NewTopic]]:
-    """Splits the topics into requests of limited size, because a controller refuses one that needs more than 10,000
-    metadata records.
+    """Splits the topics into lists that each fit into one CreateTopics request.
+
+    A controller refuses a request that needs more than 10,000 metadata records.
     """
     batch: list[NewTopic] = []
     records = 0
@@ -361,8 +363,10 @@ def add_partitions(
     *,
     validate_only: bool = False,
 ) -> None:
-    """Adds partitions to topics. `totals` has each topic's new partition count, and `assignment` the replicas of the
-    new partitions."""
+    """Adds partitions to topics.
+
+    `totals` has each topic's new partition count, and `assignment` has the replica list of each new partition.
+    """
     from protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsResponse
 
     make = CreatePartitionsRequest.CreatePartitionsAssignment
@@ -426,8 +430,8 @@ def delete_topic_with_id(client: Client, topic_id: Uuid) -> None:
 def create_replicated_topic(client: Client, topic: NewTopic) -> int | None:
     """Creates a topic, lowering its replication factor to the number of brokers if necessary.
 
-    Returns the replication factor used, or None if the topic already exists. Brokers that are down are counted too.
-    Otherwise a topic created during an outage would keep too few replicas.
+    Returns the replication factor used, or None if the topic already exists. The number of brokers includes those that
+    are down, so that a topic created during an outage does not end up with too few replicas.
     """
     from client.cluster import describe_brokers  # Its messages are slow to import, and most commands need none.
 

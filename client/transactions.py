@@ -1,8 +1,8 @@
 """Lists and describes transactions, and finds and aborts hanging ones (KIP-664).
 
-A transaction hangs if a partition still waits for its marker but its coordinator no longer knows it. It never ends, and
-blocks read_committed consumers. Counterparts: `Admin.listTransactions`, `describeTransactions`, `describeProducers`,
-`abortTransaction`, `fenceProducers`.
+A transaction hangs if a partition still waits for the commit or abort marker, but the coordinator no longer knows the
+transaction. Such a transaction never ends, and blocks read_committed consumers. Counterparts: `Admin.listTransactions`,
+`describeTransactions`, `describeProducers`, `abortTransaction`, `fenceProducers`.
 """
 
 from __future__ import annotations
@@ -63,7 +63,7 @@ class OpenTransaction(NamedTuple):
 
 
 def list_transactions(client: Client, states: Collection[str] = (), longer_than_ms: int = -1) -> list[Listing]:
-    """Lists the transactional ids, sorted by name. The ids of unavailable coordinators are missing."""
+    """Lists the transactional ids, sorted by name. An id is missing if its coordinator is unavailable."""
 
     def attempt() -> list[Listing]:
         found = client.map(lambda each: list_transactions_at(client, each, states, longer_than_ms), client.view().nodes)
@@ -75,7 +75,7 @@ def list_transactions(client: Client, states: Collection[str] = (), longer_than_
 def list_transactions_at(
     client: Client, broker: int, states: Collection[str] = (), longer_than_ms: int = -1
 ) -> list[Listing]:
-    """Returns the transactional ids of one coordinator. Nothing is retried."""
+    """Returns the transactional ids that the broker `broker` coordinates. Nothing is retried."""
     from protocol.messages.list_transactions import ListTransactionsRequest, ListTransactionsResponse
 
     request = ListTransactionsRequest(state_filters=sorted(states), duration_filter=longer_than_ms)
@@ -102,7 +102,7 @@ def find_transactions(client: Client, is_enough: Callable[[list[Listing]], bool]
 def transactional_ids(client: Client, producers: Set[int]) -> dict[int, str]:
     """Returns a map from producer id to transactional id.
 
-    If a producer id in `producers` is missing from the result, then no coordinator knows it.
+    If a producer id in `producers` is missing from the result, then no coordinator knows that producer.
     """
     listed = find_transactions(client, lambda found: producers <= {each.producer_id for each in found})
     return {each.producer_id: each.id for each in listed}
@@ -204,8 +204,8 @@ def find_hanging(client: Client, topics: Collection[str], before_ms: int) -> lis
 def hanging(candidates: Sequence[OpenTransaction], known: Mapping[int, Transaction]) -> list[OpenTransaction]:
     """Returns the open transactions in `candidates` that hang, because no coordinator will end them.
 
-    A transaction hangs if its coordinator does not list its partition. `known` has the coordinators' descriptions of
-    transactions, by producer id.
+    A transaction hangs in a partition if its coordinator does not list that partition as part of the transaction.
+    `known` has the coordinators' descriptions of transactions, by producer id.
     """
 
     def is_awaited(each: OpenTransaction) -> bool:
@@ -221,7 +221,7 @@ def hanging(candidates: Sequence[OpenTransaction], known: Mapping[int, Transacti
 
 
 def abort_open(client: Client, transaction: OpenTransaction) -> None:
-    """Aborts a transaction in one partition, bypassing its coordinator."""
+    """Aborts a transaction in one partition, bypassing the transaction coordinator."""
     from protocol.messages.write_txn_markers import WriteTxnMarkersRequest, WriteTxnMarkersResponse
 
     topic, number = transaction.partition
@@ -247,7 +247,7 @@ def abort_open(client: Client, transaction: OpenTransaction) -> None:
 
 
 def abort_transaction(client: Client, transactional_id: str) -> None:
-    """Makes the coordinator end the transaction of an id, and fences its producer."""
+    """Makes the coordinator end the current transaction of a transactional id, and fences the id's producer."""
     from protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 
     request = InitProducerIdRequest(transactional_id=transactional_id, transaction_timeout_ms=TIMEOUT_MS)

@@ -63,7 +63,7 @@ def alter_passwords(
 
 
 def describe_passwords(client: Client, users: Iterable[str] = ()) -> dict[str, dict[str, int]]:
-    """Returns each user's iteration counts by mechanism, for the named users or for all."""
+    """Returns the SCRAM iteration counts of `users`, by user and then by mechanism. Empty `users` means all users."""
     from protocol.messages.describe_user_scram_credentials import (
         DescribeUserScramCredentialsRequest,
         DescribeUserScramCredentialsResponse,

@@ -1,6 +1,6 @@
 """Adds and removes voters of the quorum. Counterparts: `Admin.addRaftVoter`, `Admin.removeRaftVoter` (KIP-853).
 
-This module does not send UpdateRaftVoter, because a controller sends that itself when its address changes.
+This module does not send UpdateRaftVoter, because a controller sends that request itself when its address changes.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Checks whether nodes can stop on any cluster, by running `stop_check.py` through Kafka's admin API."""
+"""Checks whether nodes of any Kafka cluster can stop safely, by running `stop_check.py` through Kafka's admin API."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ BROKER_TIMEOUT_S: Final = 5.0
 
 
 class QuorumUnreachableError(UnreachableError):
-    """The quorum has no leader, or none that responds."""
+    """The controller quorum has no leader, or its leader does not respond."""
 
 
 def needed_in_sync(client: Client, topics: Collection[str]) -> dict[str, int]:
@@ -52,7 +52,7 @@ def observe_liveness(client: Client, expected: Collection[int] = ()) -> Liveness
 def observe_for_stop(client: Client, nodes: Set[int]) -> ClusterState:
     """Collects the cluster's state, for a check of whether `nodes` can stop.
 
-    Raises QuorumUnreachableError, or another ClientError such as for a missing ACL.
+    Raises QuorumUnreachableError, or another ClientError, for example if an ACL is missing.
     """
     return _run(stop_check.collect(_AdminSource(client), nodes, is_in_same_service))
 

@@ -11,7 +11,8 @@ from protocol.extensions.node_health import HealthReport, ListenerRole, without_
 SUSPECT_AFTER_MS: Final = 4000
 """How long a disk or listener must have been failing before `can-stop` counts its node as faulty.
 
-The controller waits longer before it acts. Here a false alarm costs little, because it only delays stopping a node.
+The controller waits longer before it acts on such a fault. For `can-stop`, a false alarm costs little, because it only
+delays stopping a node.
 """
 
 
@@ -27,7 +28,7 @@ def find_faulty_voters(reports: Mapping[int, HealthReport]) -> dict[int, str]:
     """Returns the faulty voters, each with the reason.
 
     A voter is faulty if its disk hangs or its controller listener is unreachable. A voter with an unreachable listener
-    can still follow the leader, but cannot take part in the next election.
+    can still follow the quorum's leader, but cannot take part in the next election.
     """
     return _find_faulty(reports, (ListenerRole.CONTROLLER,))
 

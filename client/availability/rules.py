@@ -6,11 +6,11 @@ The rules cover all partitions, including internal ones and any that are unavail
 reassigned must be writable both before and after the move. A replica is not counted as available if its disk is full or
 its broker does not respond.
 
-A voter is not counted as available if it lags or its certificate has expired. With an expired certificate, it could not
-connect for the next election. Apache Kafka's controllers do not report expired certificates.
+A voter is not counted as available if it lags or its certificate has expired. With an expired certificate, the voter
+could not connect for the next election. Apache Kafka's controllers do not report expired certificates.
 
-The nodes of one `serve --processes` stop together, so a check for one of them covers them all, even those that are
-down.
+All nodes that one `serve --processes` runs stop together. So a check for one of these nodes treats all of them as
+stopping, even those that are down.
 """
 
 from __future__ import annotations
@@ -26,8 +26,8 @@ from protocol.messages.describe_quorum import DescribeQuorumResponse
 FETCH_WAIT_MS: Final = 500
 """How long the quorum's leader may delay its response to a metadata fetch.
 
-The leader may record a fetch's time only when it responds. So a dead node's last fetch time can be this much later than
-its death.
+The leader may record a fetch's time only when it responds. So the last fetch time that is recorded for a crashed node
+can be this much later than the crash.
 """
 PATIENCE_MS: Final = 4000
 """How long a node may go without fetching metadata before it counts as down."""
@@ -38,7 +38,7 @@ OFFLINE: Final = "offline"
 UNDER_MIN_ISR: Final = "under-min-isr"
 SINGLE_REPLICA: Final = "single-replica"
 UNKNOWN: Final = "unknown"
-"""The `Obstacle.kind` for the case that information is missing, so that it is unknown whether a node can stop."""
+"""The `Obstacle.kind` which says that there is too little information to tell whether a node can stop."""
 
 ALLOW_SINGLE_REPLICA: Final = "allow-single-replica"
 ALLOW_MIN_ISR_EQUALS_REPLICAS: Final = "allow-min-isr-equals-replicas"
@@ -47,14 +47,14 @@ ALLOW_MIN_ISR_EQUALS_REPLICAS: Final = "allow-min-isr-equals-replicas"
 class Allowances(NamedTuple):
     """The risks that the operator accepts when stopping a node, such as taking a single-replica partition offline.
 
-    Only risks that waiting would not remove can be accepted.
+    The operator can accept only permanent risks, not those that would go away by waiting.
     """
 
     single_replica: bool = False
     min_isr_equals_replicas: bool = False
     """Whether to accept partitions whose min.insync.replicas equals their replica count.
 
-    They reject writes with acks=all while any replica is stopped, but can still be read.
+    Such partitions reject writes with acks=all while any replica is stopped, but can still be read.
     """
 
 
@@ -89,8 +89,10 @@ class Liveness(NamedTuple):
     False if the quorum reports no fetch times, in which case all nodes are assumed to be running.
     """
     disk_full: frozenset[int] = frozenset()
-    """The running voters whose metadata log is on a full disk. They can vote only until their reserved disk space runs
-    out."""
+    """The running voters whose metadata log is on a full disk.
+
+    These voters can vote only until their reserved disk space runs out.
+    """
     certificate_expired: frozenset[int] = frozenset()
     """The running voters whose certificate has expired. They vote only for as long as their connections stay open."""
     faulty: Mapping[int, str] = {}
@@ -98,7 +100,7 @@ class Liveness(NamedTuple):
 
     @property
     def reliable_voters(self) -> frozenset[int]:
-        """The voters that could take part in an election now."""
+        """The voters that could take part in an election of the quorum's leader now."""
         return self.current_voters.difference(self.certificate_expired, self.faulty)
 
     def why_missing(self, voter: int) -> str:
@@ -123,7 +125,7 @@ class LivenessMonitor:
     """Determines which nodes are running, from a series of DescribeQuorum responses.
 
     A node that has just died stays in the ISR and among the voters for seconds. So a node counts as running only if it
-    has fetched metadata since the first response. All times are from the quorum leader's clock.
+    has fetched metadata since the first of these responses. All times are from the quorum leader's clock.
     """
 
     def __init__(self) -> None:
@@ -179,9 +181,9 @@ def find_obstacles(
 ) -> list[Obstacle]:
     """Returns the reasons why the `stopping` nodes cannot stop safely, or an empty list if they can.
 
-    A partition or quorum that would be unavailable afterwards is a reason, even if it is unavailable already. `down`
-    maps the id of each broker that is not running to an explanation. The metadata may still list these brokers as in
-    sync. `liveness` is None for a cluster without a KRaft quorum.
+    Each partition that would be unavailable after the stop is a reason, even if it is unavailable already. The same
+    holds for the quorum. `down` maps the id of each broker that is not running to an explanation. The metadata may
+    still list these brokers as in sync. `liveness` is None for a cluster without a KRaft quorum.
     """
     found = [] if liveness is None else list(_check_quorum(stopping, liveness))
     for each in partitions:
@@ -244,7 +246,7 @@ def _name_broker(broker: int, down: Mapping[int, str]) -> str:
 
 
 def describe_obstacles(obstacles: Iterable[Obstacle]) -> list[str]:
-    """Returns a line for each reason, with the partitions that it applies to."""
+    """Returns one line of text for each reason why nodes cannot stop. The line names the affected partitions."""
     partitions: dict[str, list[str]] = {}
     for each in obstacles:
         names = partitions.setdefault(each.reason, [])

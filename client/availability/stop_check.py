@@ -1,9 +1,10 @@
 """Collects the state of a cluster for the rules in `client/availability/rules.py`. Every command and route that says
 whether a node can stop goes through `collect`.
 
-A `ClusterSource` only fetches: the commands use Kafka's admin API (`client/availability/admin_source.py`), and
-`/can-stop` uses the node's metadata and connections (`broker/web/can_stop.py`). A node or a replica counts as available
-only if there is current evidence that it works. Apache Kafka has no counterpart.
+A `ClusterSource` only fetches the data. The commands' source uses Kafka's admin API
+(`client/availability/admin_source.py`), and the source of the `/can-stop` route uses the node's metadata and
+connections (`broker/web/can_stop.py`). A node or a replica counts as available only if current data shows that it
+works. Apache Kafka has no counterpart.
 
 A node that has just died is still listed as in sync. So the check watches which nodes are really running. That takes
 one second, or up to five if a node is down.
@@ -31,7 +32,7 @@ from protocol.ids import TopicPartition
 from protocol.messages.describe_quorum import DescribeQuorumResponse
 
 IsCompanion = Callable[[int, int, Collection[str]], bool]
-"""A function `(node, other, paths)` that says whether two nodes stop together because they run in one service.
+"""A function `(node, other, paths)` that says whether two nodes stop together because they run in one system service.
 
 `paths` are the log directories of `other`.
 """
@@ -46,7 +47,7 @@ class QuorumSource(Protocol):
     async def describe_quorum(self) -> DescribeQuorumResponse.PartitionData | None:
         """Returns the state of the controller quorum, or None for a cluster with ZooKeeper.
 
-        Raises the source's own error after its timeout.
+        On a timeout, each implementation raises its own type of error.
         """
         ...
 
@@ -64,9 +65,9 @@ class ClusterSource(QuorumSource, Protocol):
         ...
 
     async def health(self, brokers: Set[int]) -> Mapping[int, HealthReport]:
-        """Returns the health report of each of `brokers` that responds.
+        """Returns the health reports of `brokers`, by broker id. Brokers that do not respond are left out.
 
-        Apache Kafka and older releases give an empty report.
+        The report is empty for Apache Kafka and for older Barnabas releases.
         """
         ...
 
@@ -137,8 +138,10 @@ class ClusterState(NamedTuple):
 
 
 async def observe_liveness(source: QuorumSource, expected: Collection[int] = ()) -> Liveness | None:
-    """Returns the nodes that are running now, or None for a cluster with ZooKeeper. Takes about a second, or five if a
-    voter or an `expected` node is down."""
+    """Returns the nodes that are running now, or None for a cluster with ZooKeeper.
+
+    This takes about one second. It takes five seconds if a voter or an `expected` node is down.
+    """
     monitor = LivenessMonitor()
     while (quorum := await source.describe_quorum()) is not None:
         if (liveness := monitor.observe(quorum, expected)) is not None:
@@ -148,7 +151,7 @@ async def observe_liveness(source: QuorumSource, expected: Collection[int] = ())
 
 
 async def collect(source: ClusterSource, nodes: Set[int], is_companion: IsCompanion) -> ClusterState:
-    """Observes the cluster, for a check of whether the `nodes` can stop."""
+    """Collects the cluster state that is needed to check whether the `nodes` can stop."""
     liveness = await observe_liveness(source, _serving(await source.brokers()) - nodes)
     brokers = await source.brokers()
     # The liveness of the stopping nodes was not awaited.
@@ -185,19 +188,19 @@ def _may_share_host(node: int, other: int, brokers: Mapping[int, RegisteredBroke
 def _may_be_companion(node: int, silent: int, own: Sequence[Directory], is_companion: IsCompanion) -> bool:
     """Whether the unresponsive broker `silent` may run in the same system service as `node`, and so stop with it.
 
-    This matters because `silent` may only be restarting, and may still count as a voter. It cannot be asked for its log
-    directories. So the guess uses the two node ids, and the log directories of `node` (`own`) if there are any.
+    This matters because `silent` may only be restarting, and may still count as a voter. Since `silent` does not
+    respond, its log directories are unknown. So the guess is based on the two node ids, and on `own`, the log
+    directories of `node`, if it has any.
     """
     return is_companion(silent, node, [each.path for each in own] or [folder_of(".", node)])
 
 
 def _why_unwritable(name: TopicPartition, directories: Sequence[Directory]) -> str | None:
-    """Returns `disk full` or `log directory offline` if a broker cannot write to its replica of a partition, or else
-    None.
+    """Returns why a broker cannot write to its replica of a partition: `disk full` or `log directory offline`.
 
-    `directories` are the broker's log directories. The replica may be listed in none of them. It is then assumed to be
-    in an offline directory, since those list no replicas. If no directory is offline, the disk is assumed to have been
-    too full to create the replica.
+    Returns None if the broker can write. `directories` are the broker's log directories. If none of them lists the
+    replica, it is assumed to be in an offline directory, because offline directories list no replicas. If no directory
+    is offline either, the disk is assumed to have been too full to create the replica.
     """
     holding = [each for each in directories if name in each.sizes and not each.error]
     if any(not each.is_full for each in holding):

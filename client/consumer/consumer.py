@@ -1,8 +1,8 @@
-"""A consumer that subscribes or is assigned, polls and commits. Not thread-safe.
+"""A consumer with the usual operations: subscribe or assign, poll, and commit. Not thread-safe.
 
-The owner calls `maintain` between other calls: it sends heartbeats, rejoins the group, and commits
-automatically. A partition that stays with the member through a rebalance keeps its position. Counterpart:
-ClassicKafkaConsumer.
+The consumer's owner must call `maintain` regularly between its other calls. That method sends heartbeats, rejoins the
+group, and auto-commits offsets. If a partition stays assigned to this consumer through a rebalance, it keeps its
+position. Counterpart: ClassicKafkaConsumer.
 """
 
 from __future__ import annotations
@@ -44,11 +44,11 @@ IDLE_S: Final = 30.0
 An idle consumer checks for new topics and partitions only at this interval.
 """
 PENDING_S: Final = 0.2
-"""How long to wait before asking again for a group's offsets while an open transaction is committing them."""
+"""How long to wait before asking again for a group's offsets, if an open transaction is committing offsets."""
 PAUSE_S: Final = 1.0
 """The backoff after a failure, and between checks for a missing topic."""
 SILENCE_S: Final = 10.0
-"""How long the partitions' leaders may all fail to respond before an empty poll raises the last error."""
+"""If no partition leader has responded for this long, a poll that has no records raises the last error."""
 REBALANCE_MS: Final = 60_000
 JOIN_S: Final = 305.0
 """The timeout for joining a group. A join waits for the slowest member, and a Java consumer may take five minutes."""
@@ -68,7 +68,7 @@ class ConsumerSettings(NamedTuple):
 
 
 class IllegalStateError(ClientError):
-    """A consumer method was called that its current subscription or assignment does not allow."""
+    """A consumer method was called, but the consumer's current subscription or assignment does not allow that call."""
 
 
 class Consumer:
@@ -124,7 +124,10 @@ class Consumer:
         return self._assigned
 
     def subscribe(self, topics: Collection[str], matches: Callable[[str], bool] | None = None) -> None:
-        """Replaces the subscription. The next `maintain` joins the group."""
+        """Subscribes to `topics`, or to the topics whose name `matches` accepts, replacing any earlier subscription.
+
+        The next `maintain` joins the group.
+        """
         if self._subscription is None and self._assigned:
             raise IllegalStateError("The consumer has assigned partitions, and cannot subscribe as well")
         if not topics and matches is None:
@@ -134,7 +137,7 @@ class Consumer:
         self._due["pause"] = 0.0
 
     def assign(self, partitions: Collection[TopicPartition]) -> None:
-        """Replaces the assignment of a consumer without a subscription."""
+        """Assigns partitions manually, replacing any earlier assignment. The consumer must not have a subscription."""
         if self._subscription is not None:
             raise IllegalStateError("The consumer has a subscription, and cannot be assigned partitions as well")
         self._commit_automatically()
@@ -173,9 +176,9 @@ class Consumer:
     ) -> PollResult[T]:
         """Returns the next records. The positions move only when the caller passes the result to `advance`.
 
-        If there are no records yet, returns an empty result at once; `waiting_for` then tells when to poll again. After
-        the first record, waits up to `timeout_s` for a total of `min_bytes`. If `min_bytes` is not positive, waits only
-        while more records keep arriving.
+        If there are no records yet, returns an empty result at once; `waiting_for` then tells when to poll again. Once
+        there is a first record, it waits up to `timeout_s` for a total of `min_bytes`. If `min_bytes` is not positive,
+        it waits only while more records keep arriving.
         """
         if self._subscription is None and not self._assigned:
             raise IllegalStateError("Consumer is not subscribed to any topics or assigned any partitions")
@@ -231,7 +234,10 @@ class Consumer:
             self._committed = positions
 
     def committed(self) -> dict[TopicPartition, Position]:
-        """Returns the group's committed offsets, waiting for any open transaction that is committing some."""
+        """Returns the group's committed offsets.
+
+        If an open transaction is committing offsets, it first waits for that to end.
+        """
         return committed(self._client, self._settings.group, requires_stable=True)
 
     def maintain(self) -> float:
@@ -337,11 +343,11 @@ class Consumer:
             self._committed.pop(partition, None)
 
     def _find_positions(self) -> None:
-        """Sets the start position of each newly assigned partition to its committed offset. Without one,
-        `auto_offset_reset` decides.
+        """Sets the start position of each newly assigned partition.
 
-        If an open transaction is committing an offset for a partition, that partition waits until the transaction ends
-        (KIP-447). Otherwise its records could be delivered twice.
+        This is the committed offset. If there is none, `auto_offset_reset` decides. If an open transaction is
+        committing an offset for a partition, the partition gets no position until the transaction ends (KIP-447).
+        Otherwise its records could be delivered twice.
         """
         new = set(self._assigned) - self._buffer.positions().keys()
         if not new:
@@ -372,7 +378,7 @@ class Consumer:
         return {partition: offset for partition, offset in self._buffer.positions().items() if offset >= 0}
 
     def _commit_automatically(self) -> None:
-        """Commits the positions if auto-commit is on and they have changed.
+        """Commits the positions if they have changed and auto-commit is on.
 
         Errors are ignored: the records are then delivered again, or a later commit covers them.
         """

@@ -1,8 +1,8 @@
 """A consumer's position in each partition, and the records fetched beyond it.
 
-A poll moves no position; `advance` does, once the caller has delivered the records. So a commit never covers a record
-that was only fetched, and a caller that abandons a poll loses nothing. Counterparts: SubscriptionState, FetchBuffer,
-FetchCollector.
+A poll does not move the positions. The caller moves them with `advance`, once it has delivered the records. So a commit
+never covers a record that was only fetched, and a caller that abandons a poll loses nothing. Counterparts:
+SubscriptionState, FetchBuffer, FetchCollector.
 """
 
 from __future__ import annotations
@@ -40,7 +40,8 @@ class MemoryBudget:
     def exchange(self, held: int, wanted: int) -> int:
         """Changes a consumer's memory reservation from `held` bytes to `wanted` bytes.
 
-        Returns the new reservation: `wanted` if the budget allows it, and otherwise 0.
+        Returns the new reservation: `wanted` if the budget allows it, and otherwise 0, which means that the consumer
+        holds no reservation any more.
         """
         with self._lock:
             granted = wanted if wanted <= self._left + held else 0
@@ -51,7 +52,10 @@ class MemoryBudget:
 class _PartitionState:
     def __init__(self, offset: int, epoch: int) -> None:
         self.offset = offset
-        """The next offset to deliver; EARLIEST or LATEST until a leader has resolved it."""
+        """The next offset to deliver.
+
+        It can be EARLIEST or LATEST until the partition's leader has reported the real offset.
+        """
         self.epoch = epoch
         """The leader epoch of the last delivered record."""
         self.fetched: list[Fetched] = []
@@ -72,7 +76,7 @@ class PollResult(Generic[T]):
         """The total size of the records' keys and values, in bytes."""
         self.is_full = False
         self.failure: ClientError | None = None
-        """An error that blocks one of the partitions. The other partitions continue."""
+        """An error that keeps one partition from delivering records. The other partitions continue."""
         self.ends: dict[TopicPartition, tuple[_PartitionState, int, int]] = {}
         """The position of each partition after these records, as (partition's state, next offset, leader epoch)."""
         self._convert = convert
@@ -113,14 +117,14 @@ class FetchBuffer:
         self._budget = budget
         self._held_bytes = 0
         self.changes = 0
-        """A counter that increases with each seek and each dropped partition.
+        """A counter that increases each time the consumer seeks or drops a partition.
 
-        Callers compare it to detect such changes.
+        Callers compare it with an earlier value to detect these events.
         """
         self.has_moved = False
         """Whether a log truncation has made the current poll result invalid, so that the poll must start again."""
         self._states: dict[TopicPartition, _PartitionState] = {}
-        """The state of each partition, ordered from least to most recently served."""
+        """The state of each partition, ordered so that the partition that delivered records most recently is last."""
 
     def positions(self) -> dict[TopicPartition, int]:
         return {partition: state.offset for partition, state in self._states.items()}
@@ -131,7 +135,7 @@ class FetchBuffer:
     def seek(self, offsets: Mapping[TopicPartition, int], epochs: Mapping[TopicPartition, int] | None = None) -> None:
         """Sets the positions of partitions, adding any that are new.
 
-        Passing an earlier poll result to `advance` no longer moves these partitions.
+        If a poll result from before the seek is passed to `advance` later, these positions stay unchanged.
         """
         for partition, offset in offsets.items():
             self.changes += 1
@@ -184,7 +188,10 @@ class FetchBuffer:
         self.settle()
 
     def settle(self) -> None:
-        """Drops the buffered records if they exceed the memory budget. The next poll fetches them again."""
+        """Reserves memory from the shared budget for the buffered records, and drops them if the budget is too small.
+
+        The next poll fetches dropped records again.
+        """
         size = sum(len(each.data) for state in self._states.values() for each in state.fetched)
         self._held_bytes = self._budget.exchange(self._held_bytes, size)
         for partition, state in self._states.items():
@@ -193,7 +200,7 @@ class FetchBuffer:
                 self._pause(partition, state)
 
     def _collect(self, result: PollResult[T], state: _PartitionState, fetched: Fetched) -> bool:
-        """Adds one partition's fetched records to a poll result, and returns whether the poll can take more of them.
+        """Adds one partition's fetched records to a poll result, and returns whether the poll can take more records.
 
         Returns False if the result is full, or if the records cannot be decoded or converted.
         """

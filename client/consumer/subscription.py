@@ -1,4 +1,4 @@
-"""A member's subscription, and its side of the consumer protocol with the assignors.
+"""A group member's subscription, the member's side of the consumer protocol, and the partition assignors.
 
 Counterparts: ConsumerCoordinator, RangeAssignor, RoundRobinAssignor.
 """
@@ -32,7 +32,10 @@ class Subscription:
         self.topics = sorted(set(names))
         """The subscribed topics. For a pattern, these are the topics that matched at the last check."""
         self._of_others: set[str] = set()
-        """The topics that any member of the group subscribes to. The group's leader watches them all for changes."""
+        """If this member is the group's leader, the topics that any member subscribes to.
+
+        The leader watches them for changes.
+        """
         self._counts: dict[str, int] = {}
         self._first_counts: dict[str, int] | None = None
 

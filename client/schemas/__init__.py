@@ -2,5 +2,6 @@
 at `registry.py`.
 
 `registry.Registry` calls the registry. `serde.Serde` turns records into JSON and back. `access.access_of` reads
-credentials and certificates from properties. Nothing is imported here, because most commands need none of it.
+credentials and certificates from properties. This `__init__` imports none of these modules, because most commands do
+not need them.
 """

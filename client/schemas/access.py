@@ -6,8 +6,8 @@
 
 Each key may have the prefix `schema.registry.`. If no `credentials.source` is set, the source is inferred from the
 credentials that are set. Without `schema.registry.ssl.*` the client trusts the system's CAs and those of
-`ssl.truststore.*`. Java's `javax.net.ssl.*` properties supply a store that is not set. `http_options.py` has further
-keys.
+`ssl.truststore.*`. Java's `javax.net.ssl.*` properties are the fallback for a key store or trust store that is not set.
+`http_options.py` has further keys.
 """
 
 from __future__ import annotations

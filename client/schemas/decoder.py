@@ -18,7 +18,7 @@ SCHEMAS_MAX: Final = 1000
 
 
 class DecodedJson(bytes):
-    """The JSON of a key or a value. It takes the place of the stored bytes in a record."""
+    """A key or value that was decoded to JSON by its schema. In a record, it replaces the stored bytes."""
 
     decoded: Decoded
     source: Source
@@ -54,14 +54,14 @@ def without_branch_names(data: bytes | None) -> bytes | None:
 class LenientDecoder:
     """Decodes keys and values by their schemas, and returns errors instead of raising them.
 
-    It needs no registry until some data names a schema.
+    It contacts the schema registry only once a key or value has a schema id.
     """
 
     def __init__(self, open_serde: Callable[[], Serde]) -> None:
         """Creates a decoder, without contacting the registry.
 
-        `open_serde` is called at most once, when data with a schema id is first seen. It must raise ClientError if
-        there is no registry.
+        `open_serde` is called at most once, when data with a schema id is first seen. That function must raise
+        ClientError if there is no registry.
         """
         self._open_serde = open_serde
         self.describe = lru_cache(SCHEMAS_MAX)(self._describe)
@@ -69,7 +69,7 @@ class LenientDecoder:
     def decode(self, data: bytes | None, source: Source, headers: Headers) -> Decoded | SerializationError | None:
         """Returns the decoded key or value, or the error that prevented decoding.
 
-        Returns None if the data names no schema.
+        Returns None if the record has no schema id for this data.
         """
         if data is None or not (headers or data[:1] == MAGIC) or not names_schema(data, headers, source.part):
             return None
@@ -86,7 +86,10 @@ class LenientDecoder:
         return self._serde_or_cause
 
     def _describe(self, schema_id: SchemaId, source: Source, message: str | None) -> tuple[FieldType, set[bytes]]:
-        """Returns a schema's value type, and the JSON prefixes, such as `{"Cat":`, that name its union branches."""
+        """Returns the type of the values that a schema describes, and a set of JSON prefixes.
+
+        Each prefix, such as `{"Cat":`, begins the JSON wrapper that names one branch of a union in the schema.
+        """
         from schemas.branches import find_unions
 
         type_ = self.serde.registry.schema(schema_id, source.subject).value_type(message)

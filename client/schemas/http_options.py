@@ -1,4 +1,4 @@
-"""The retries, timeouts and proxy of requests to a registry, under the keys of Confluent's clients.
+"""The retries, timeouts and proxy of requests to a registry, configured with the same keys as in Confluent's clients.
 
 Counterparts: SchemaRegistryClientConfig, RetryExecutor.
 """
@@ -28,14 +28,17 @@ class HttpOptions(NamedTuple):
     backoff_s: float = 1.0
     backoff_max_s: float = 20.0
     connect_timeout_s: float = 0.0
-    """The timeout for connecting. Here and in `read_timeout_s`, 0 selects the transport's general timeout."""
+    """The timeout for connecting.
+
+    If this field or `read_timeout_s` is 0, the general timeout of the `Transport` is used instead.
+    """
     read_timeout_s: float = 0.0
     proxy: tuple[str, int] | None = None
 
     def backoff_before(self, retry: int) -> float:
         """Returns a random backoff in seconds before retry number `retry`, counted from 0.
 
-        Its upper limit doubles with each retry.
+        The backoff's upper limit doubles with each retry.
         """
         return random.uniform(0, exponential_delay(self.backoff_s, self.backoff_max_s, retry))
 

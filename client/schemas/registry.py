@@ -1,7 +1,9 @@
-"""The calls of a Schema Registry. Several threads may share a `Registry`. Counterpart: CachedSchemaRegistryClient.
+"""A client for the REST API of a Schema Registry.
 
-Each call raises RegistryUnavailableError or RegistryRefusedError. Only lookups by id are cached, because only ids
-never change.
+Several threads may share a `Registry`. Counterpart: CachedSchemaRegistryClient.
+
+Each call raises RegistryUnavailableError or RegistryRefusedError. Only lookups by id are cached, because the schema of
+an id never changes, whereas everything else can.
 """
 
 from __future__ import annotations
@@ -138,15 +140,15 @@ class Registry:
     def map_by_key(self, call: Callable[[K], T], keys: Collection[K]) -> dict[K, T]:
         """Calls `call` for each key, several at a time on separate connections, and returns the results by key.
 
-        Raises the error of the first key that fails.
+        Raises the error of the first key whose call fails.
         """
         return dict(zip(keys, read_ahead(call, keys), strict=True))
 
     def definition(self, schema_id: SchemaId, subject: str | None = None) -> Definition:
         """Fetches a schema by id or GUID.
 
-        An id is unique only within one schema context. Pass `subject` to help the registry find the right context; the
-        subject needs no context prefix for that.
+        An id is unique only within one schema context. Pass `subject` to help the registry find the right context. This
+        works even if `subject` has no context prefix.
         """
         if isinstance(schema_id, str):
             return self._ask(Definition, "GET", f"/schemas/guids/{_part(schema_id)}")
@@ -155,7 +157,7 @@ class Registry:
     def schema(self, schema_id: SchemaId, subject: str | None = None) -> Schema:
         """Returns the parsed schema of an id or a GUID, from the cache if possible.
 
-        Raises UnusableSchemaError if it cannot be parsed.
+        Raises UnusableSchemaError if the schema cannot be parsed.
         """
         schema = self.cached(schema_id, subject)
         if schema is None:
@@ -189,7 +191,7 @@ class Registry:
         return context_prefix(places[0].subject) if places else ""
 
     def parsed(self, definition: Definition, subject: str = "", *, is_new: bool = False) -> Schema:
-        """Parses a schema, fetching the schemas that it refers to. Raises UnusableSchemaError if it is invalid.
+        """Parses a schema, fetching the schemas that it refers to. Raises UnusableSchemaError if the schema is invalid.
 
         With `is_new`, the checks are stricter: they also reject mistakes that older registries accepted.
         """
@@ -206,7 +208,7 @@ class Registry:
         return sorted((each.subject, each.version) for each in places)
 
     def cluster_id(self) -> str | None:
-        """Returns the id of the Kafka cluster that keeps the schemas."""
+        """Returns the id of the Kafka cluster in which the registry stores its schemas."""
         found = self._ask(dict[str, Any], "GET", "/v1/metadata/id").get("id")
         return found if isinstance(found, str) and found else None
 
@@ -232,12 +234,15 @@ class Registry:
         return self._ask(AnnotatedVersion, "GET", f"{_of(subject)}/versions/{version}", deleted=True, asStored=True)
 
     def import_version(self, version: AnnotatedVersion) -> int:
-        """Registers a version under its own id and number, and returns the id. The subject must be in IMPORT mode."""
+        """Registers a subject's version with the schema id and version number given in `version`, and returns the id.
+
+        The subject must be in IMPORT mode.
+        """
         body = {**_body(version), **_annotations(version), "id": version.id, "version": version.version}
         return self._ask(_Id, "POST", f"{_of(version.subject)}/versions", body).id
 
     def referrers(self, subject: str, version: int | str) -> list[int]:
-        """Returns the ids of the schemas that refer to a version."""
+        """Returns the ids of the schemas that refer to this version of a subject."""
         return self._ask(list[int], "GET", f"{_of(subject)}/versions/{_part(version)}/referencedby")
 
     def register(self, subject: str, definition: Definition, *, normalize: bool = False) -> int:
@@ -267,7 +272,10 @@ class Registry:
         return Verdict(verdict.is_compatible, verdict.messages or [])
 
     def delete_subject(self, subject: str, *, permanent: bool = False) -> list[int]:
-        """Deletes a subject, and returns its version numbers. A permanent deletion must follow a soft one."""
+        """Deletes a subject, and returns its version numbers.
+
+        A subject can be deleted permanently only after it was soft-deleted.
+        """
         return self._delete(list[int], _of(subject), permanent)
 
     def delete_version(self, subject: str, version: int | str, *, permanent: bool = False) -> int:
@@ -288,7 +296,7 @@ class Registry:
     def mode(self, subject: str, *, is_own: bool = False) -> str | None:
         """Returns a subject's effective mode, such as READWRITE.
 
-        None if the registry has no modes or rejects the request.
+        Returns None if the registry does not support modes, or rejects the request.
 
         With `is_own`, it returns only a mode that is set on the subject itself, and None for an inherited one.
         """
@@ -308,8 +316,9 @@ class Registry:
             self._transport.ask("PUT", f"/mode/{_part(subject)}?force=true", {"mode": mode})
 
     def settings(self, scope: str | None) -> dict[str, Any]:
-        """Returns the settings that are set directly on a subject, a context or the registry, with the keys that
-        `set_settings` takes.
+        """Returns the settings that are set directly on `scope`: a subject, a context, or None for the whole registry.
+
+        The result has the same keys that `set_settings` takes.
         """
         try:
             found = self._ask(dict[str, Any], "GET", _config(scope))
@@ -332,8 +341,8 @@ class Registry:
     def _delete(self, response_type: type[T], path: str, permanent: bool) -> T:
         """Sends a request that deletes a subject or a version.
 
-        The registry refuses to delete a schema that other schemas refer to, but does not name them. This method looks
-        them up, and adds them to the error.
+        The registry refuses to delete a schema that other schemas refer to, but its error does not name those schemas.
+        This method looks them up, and adds them to the error.
         """
         try:
             return self._ask(response_type, "DELETE", path, permanent=permanent)
@@ -363,7 +372,7 @@ class Registry:
 
 
 class _ReferenceResolver:
-    """Parses one schema with all its references, and fetches each of them once."""
+    """Parses one schema together with all the schemas that it refers to. Each of these is fetched only once."""
 
     def __init__(self, registry: Registry) -> None:
         self._registry = registry
@@ -387,7 +396,8 @@ class _ReferenceResolver:
     def _references(self, references: Sequence[Reference], context: str, depth: int) -> list[tuple[str, Schema]]:
         """Returns the name and parsed schema of each reference.
 
-        A subject without a context prefix is looked up in `context`, that of the referring schema.
+        A subject without a context prefix is looked up in `context`, which is the schema context of the referring
+        schema.
         """
         found = []
         for each in references:
@@ -411,7 +421,7 @@ class _ReferenceResolver:
 
 
 def context_prefix(subject: str) -> str:
-    """Returns `:.team:` for `:.team:orders`, and nothing for a subject that names no context."""
+    """Returns a subject's schema context prefix, such as `:.team:` for `:.team:orders`. Empty if there is none."""
     return subject[: subject.find(":", 1) + 1] if subject.startswith(":.") else ""
 
 

@@ -35,7 +35,9 @@ if TYPE_CHECKING:
 
 PAUSE_S: Final = 30.0
 MISSES_FREE: Final = 20
-"""How many unknown schema ids may be looked up without delay, separately for each topic's keys and for its values.
+"""How many unknown schema ids may be looked up without a rate limit.
+
+The count is kept separately for each topic's keys and for its values.
 
 After that, one more lookup is allowed every MISS_S seconds.
 """
@@ -49,7 +51,7 @@ class Decoded(NamedTuple):
     schema_id: SchemaId
     schema_type: str
     message: str | None = None
-    """The name of the Protobuf message type. None if it is the first message type in the schema."""
+    """The name of the Protobuf message type. None if the type is the first message type in the schema."""
 
     @property
     def value(self) -> Any:
@@ -63,7 +65,7 @@ class Decoded(NamedTuple):
 
     @property
     def json_with_message(self) -> bytes:
-        """The JSON in a form that can be encoded again.
+        """The JSON in a form that can be encoded with the same schema again.
 
         For a Protobuf message type other than the schema's first, this adds an `@type` field with the type's name.
         """
@@ -73,11 +75,11 @@ class Decoded(NamedTuple):
 
 
 class Target(NamedTuple):
-    """The schema to encode with."""
+    """The schema with which a key or value is to be encoded."""
 
     schema_id: SchemaId
     subject: str | None = None
-    """The subject that determines in which schema context the id is looked up."""
+    """The subject that determines in which schema context the schema id is looked up."""
     message: str | None = None
     """The name of the Protobuf message type to encode. None selects the schema's first message type."""
 
@@ -110,8 +112,10 @@ class Serde:
         """
 
     def decode(self, data: bytes | None, source: Source | None = None, headers: Headers = ()) -> Decoded | None:
-        """Decodes a key or value to JSON. Returns None if it names no schema, its schema is unavailable, or it does
-        not match the schema.
+        """Decodes a key or value to JSON.
+
+        Returns None if the data has no schema id, if the schema is unavailable, or if the data does not match the
+        schema.
         """
         try:
             return self.decode_or_explain(data, source, headers)
@@ -121,8 +125,9 @@ class Serde:
     def decode_or_explain(
         self, data: bytes | None, source: Source | None = None, headers: Headers = ()
     ) -> Decoded | None:
-        """Decodes a key or value to JSON. Returns None if it names no schema, and raises SerializationError for any
-        other failure.
+        """Decodes a key or value to JSON.
+
+        Returns None if the data has no schema id, and raises SerializationError for any other failure.
         """
         found = None if data is None else unframed(data, source and schema_header(source.part, headers))
         return None if found is None else self._decode_payload(*found, self._schema(found[0], source))
@@ -145,11 +150,13 @@ class Serde:
         return framed(target.schema_id, self._encode_payload(text, target)[1])
 
     def encode_part(self, text: bytes, target: Target, part: str, headers: Headers) -> tuple[bytes, Headers]:
-        """Encodes JSON text as a record's key or value. `part` is `key` or `value`. Returns the data and the new
-        headers.
+        """Encodes JSON text as a record's key or value.
 
-        The schema id normally goes into the data. It goes into a record header instead if it is a GUID, or if the
-        record already has such a header. Consumers prefer the header, so an old one must not be left unchanged.
+        `part` is `key` or `value`. Returns the encoded data and the record's updated headers.
+
+        The schema id normally goes into the data. It goes into a record header instead if the id is a GUID, or if the
+        record already has a schema id header. An existing header must be updated, because consumers prefer the header
+        to the id in the data.
         """
         header = schema_header(part, headers)
         if header is None and isinstance(target.schema_id, int):
@@ -190,9 +197,9 @@ class Serde:
         return Decoded(json, schema_id, schema.schema_type, None if message == schema.name else message)
 
     def _schema(self, schema_id: SchemaId, source: Source | None) -> Schema:
-        """Returns a schema from the cache or the registry, limiting repeated failed lookups.
+        """Returns a schema from the cache or the registry. Raises SerializationError if the schema is unavailable.
 
-        Raises SerializationError if it is unavailable.
+        After failed lookups, further requests to the registry are rate-limited.
         """
         subject = source and source.subject
         schema = self.registry.cached(schema_id, subject)

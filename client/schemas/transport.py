@@ -1,10 +1,10 @@
 """JSON over HTTP to one of a registry's URLs, on persistent connections. Thread-safe.
 
-Redirects are not followed, so credentials go only to the configured URLs. After a temporary failure a request goes
-to the next URL, and after the last one it is retried with a backoff. Counterpart: RestService.
+Redirects are not followed, so credentials go only to the configured URLs. After a temporary failure a request goes to
+the next URL, and after the last URL the request is retried with a backoff. Counterpart: RestService.
 
-No retry begins more than 30 s after the first attempt. Unlike Confluent's client, this one does not retry in two cases:
-if the URL has never accepted a connection, and if a DELETE may already have taken effect.
+No retry begins more than 30 s after the first attempt. Unlike Confluent's client, this client does not retry in two
+cases: if the URL has never accepted a connection, or if a DELETE may already have taken effect.
 """
 
 from __future__ import annotations
@@ -93,9 +93,9 @@ class Transport:
     def __init__(
         self, urls: str, access: Access, timeout_s: float, sleep: Callable[[float], None] = time.sleep
     ) -> None:
-        """Parses the URLs without connecting, and raises ClientError for a bad one.
+        """Parses the URLs without connecting, and raises ClientError for an invalid URL.
 
-        No retry of a request begins after `timeout_s`.
+        A request is not retried once `timeout_s` has passed since its first attempt.
         """
         self._endpoints = endpoints_of(urls)
         self._access = access
@@ -135,7 +135,7 @@ class Transport:
     def _attempt(self, endpoint: Endpoint, method: str, path: str, data: bytes | None) -> Any:
         """Sends a request to one URL, and returns the response's JSON or a `_Failure`.
 
-        Raises RegistryRefusedError for a final refusal.
+        Raises RegistryRefusedError if the registry responds with a non-retriable error.
         """
         try:
             status, body, retry_after_s = self._exchange(endpoint, method, path, data)

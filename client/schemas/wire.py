@@ -1,7 +1,8 @@
 """Confluent's wire format: a zero byte, the schema's id in four bytes (big-endian), then the payload. Pure.
 
-Confluent 8 may name the schema in a record header instead, and by its GUID: the byte 1, then 16 bytes. Protobuf's
-message indexes follow the id or the GUID, also in a header. Counterpart: DualSchemaIdDeserializer.
+Confluent 8 may name the schema in a record header instead. It may also use the schema's GUID, written as the byte 1 and
+then 16 bytes. Protobuf's message indexes come right after the id or the GUID, even if that is in a header. Counterpart:
+DualSchemaIdDeserializer.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ Headers: TypeAlias = Sequence[tuple[str, bytes | None]]
 
 
 class Source(NamedTuple):
-    """Where data comes from: a topic, and whether it is a record's `key` or `value`."""
+    """Where serialized data comes from: a topic, and whether the data is a record's `key` or `value`."""
 
     topic: str
     part: str
@@ -60,7 +61,10 @@ def schema_id_in(data: bytes | None) -> int | None:
 
 
 def schema_header(part: str, headers: Headers) -> bytes | None:
-    """Returns the header that names the schema of a record's key or value. As in Java, the last one counts."""
+    """Returns the value of the record header that identifies the schema of the key or the value (`part`).
+
+    If there are several such headers, the last one counts, as in Java.
+    """
     name = HEADERS[part]
     return next((value for each, value in reversed(headers) if each == name), None) if headers else None
 
@@ -72,8 +76,8 @@ def names_schema(data: bytes | None, headers: Headers, part: str) -> bool:
 def unframed(data: bytes, header: bytes | None = None) -> tuple[SchemaId, bytes] | None:
     """Splits a key or value in Confluent's wire format into its schema id and its payload.
 
-    The id comes from `header` if that names one, and otherwise from the data. Returns None if there is no id. Raises
-    SerializationError.
+    The id comes from `header` if the header contains one, and otherwise from the data. Returns None if there is no id.
+    Raises SerializationError.
     """
     if header is None:
         schema_id = schema_id_in(data)
