@@ -1,6 +1,7 @@
-"""The messages between a node and the process that applies its cluster file.
+"""The messages between a node and the helper process that applies the node's cluster file.
 
-The node sends an ApplyRequest. The process sends a FileContent, any number of PeerRequests, and an ApplyReport.
+A cluster file declares resources such as topics. The node sends an ApplyRequest. The helper process sends a
+FileContent, any number of PeerRequests, and an ApplyReport.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ class ApplyRequest(msgspec.Struct, frozen=True):
     registry_url: str | None
     """The URL of the node's own schema registry, if it has one."""
     reads_environment: bool
-    """Whether environment variables may select another schema registry."""
+    """Whether the helper process may take its schema registry's URL and client settings from environment variables."""
     is_new_cluster: bool
     expects_brokers: bool
     """Whether more brokers may still join the cluster."""
@@ -58,10 +59,10 @@ class ApplyReport(msgspec.Struct, frozen=True, kw_only=True):
     skipped: list[str] = []
     warnings: list[str] = []
     problems: list[str] = []
-    """The reasons why the cluster file was not applied, or only partly."""
+    """The reasons why the cluster file was not applied, or was applied only partly."""
     possible_topics: list[str] = []
     """The names of topics that the cluster file might declare. This is a guess, made only if the file cannot be
     parsed.
     """
     is_temporary: bool = False
-    """Whether a later attempt may succeed."""
+    """Whether a later attempt to apply the cluster file may succeed."""

@@ -13,7 +13,7 @@ _PACKAGE: Final = "org.apache.kafka.coordinator.group.assignor."
 def served_assignors(named: Iterable[str]) -> tuple[str, ...]:
     """Returns the assignors in `named` that this broker supports, in order.
 
-    If it supports none of them, returns all supported assignors.
+    If the broker supports none of `named`, this returns all supported assignors.
     """
     return tuple(name for name in map(_simple_name, named) if name in SERVED_ASSIGNORS) or SERVED_ASSIGNORS
 

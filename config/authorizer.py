@@ -46,7 +46,10 @@ def is_everyone_allowed(settings: Mapping[str, str | None]) -> bool:
 
 
 def refusal(config: NodeConfig) -> str | None:
-    """Returns why the configured authorizer is not supported; None if it is, or if none is set."""
+    """Returns why the configured authorizer is not supported.
+
+    Returns None if it is supported, or if no authorizer is set.
+    """
     name = config.authorizer_class_name
     if not name or has_authorizer(config):
         return None
@@ -58,7 +61,10 @@ def refusal(config: NodeConfig) -> str | None:
 
 
 def successor(name: str) -> str:
-    """Returns the KRaft replacement of a ZooKeeper authorizer, and any other name unchanged."""
+    """Returns the class name that replaces a ZooKeeper-based authorizer in KRaft.
+
+    Other names are returned unchanged.
+    """
     return STANDARD if name in _ZOOKEEPER_AUTHORIZERS else name
 
 

@@ -24,15 +24,15 @@ class BackupSecret:
 
     @property
     def id(self) -> bytes:
-        """A short id that identifies the secret in backup objects and messages, without revealing it."""
+        """A short id that identifies the secret in the backup's files and in messages, without revealing the secret."""
         return hmac.digest(self.value, b"barnabas backup secret id", "sha256")[:ID_BYTES]
 
 
 def parse_secret(text: str) -> BackupSecret:
     """Parses a backup secret of 64 hexadecimal digits. Raises ConfigError, which never quotes the text.
 
-    A password is not accepted, because anyone who can read the object store could guess it offline. An empty text is
-    rejected too, so that an unset shell variable cannot turn encryption off.
+    A password is not accepted, because anyone who can read the object store could try to guess a password offline. An
+    empty text is rejected too, so that an unset shell variable cannot turn encryption off.
     """
     text, length = text.strip(), 2 * SECRET_BYTES
     if re.fullmatch(rf"[0-9A-Fa-f]{{{length}}}", text):

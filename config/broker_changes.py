@@ -1,8 +1,8 @@
 """Validates dynamic changes of a broker's configuration.
 
-First each changed key is validated. Then the resulting configuration must pass the same checks as a file (`checks.py`),
-and must not need a restart. Stored values that this broker cannot use (another release wrote them) are skipped, so that
-they do not block other changes. Pure.
+First each changed key is validated. Then the resulting configuration must pass the same checks as a server.properties
+file (`checks.py`), and must not need a restart. Another release may have stored values that this broker cannot use.
+These are skipped, so that they do not block other changes. Pure.
 
 Counterpart: `DynamicBrokerConfig` and the BrokerReconfigurables (KIP-226).
 """
@@ -85,7 +85,7 @@ def is_store_key(name: str) -> bool:
 
 
 def alternatives(name: str) -> tuple[str, ...]:
-    """Returns the synonyms of a key, including itself. The first one that is set wins."""
+    """Returns a key and its synonyms in order of precedence. The first of these keys that is set takes effect."""
     return _ALTERNATIVES_OF.get(name, (name,))
 
 
@@ -108,7 +108,7 @@ def within_bounds(static: NodeConfig, texts: Mapping[str, str]) -> dict[str, str
     """Returns a copy of `texts` in which settings such as `group.consumer.assignment.interval.ms` are within bounds.
 
     Each value is clamped to the minimum and maximum in the static configuration. A stored value may be out of bounds,
-    because the bounds can be narrowed later.
+    because the bounds may have been narrowed after it was stored.
     """
     bounded = dict(texts)
     for kind in ("consumer", "share", "streams"):
@@ -145,7 +145,7 @@ def check_key(name: str, text: str, *, is_cluster_default: bool) -> None:
     """Raises ConfigError unless the broker setting `name` may be changed to `text` at run time.
 
     `is_cluster_default` says that the change applies to all brokers. Unknown keys are accepted, as in
-    server.properties, unless they belong to an unsupported security feature. Those raise UnknownKeyError.
+    server.properties. But a key of an unsupported security feature raises UnknownKeyError.
     """
     key = find_broker_key(name)
     if key is None:
@@ -184,7 +184,7 @@ def _number_problems(before: NodeConfig, after: NodeConfig) -> Iterator[str]:
 
 
 def _retention_problems(before: NodeConfig, after: NodeConfig) -> Iterator[str]:
-    """Yields a problem if local retention exceeds total retention."""
+    """Yields a problem if the local retention of tiered storage would exceed the total retention."""
     for unit in ("ms", "bytes"):
         name, of_all = f"log.local.retention.{unit}", f"log.retention.{unit}"
         local = as_int(after.value(name))
@@ -211,7 +211,7 @@ def _listener_problems(before: NodeConfig, after: NodeConfig) -> Iterator[str]:
 
 
 def _fixed_settings(config: NodeConfig, listener_name: str) -> dict[str, str]:
-    """Returns the settings of a listener that cannot change while it is open."""
+    """Returns the settings of a listener that cannot change while the listener is open."""
     prefix = f"listener.name.{listener_name.lower()}."
     renewable = STORE_KEYS | _CLUSTER_WIDE_LISTENER_KEYS
     return {

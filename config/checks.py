@@ -167,7 +167,7 @@ def refusals(config: NodeConfig) -> dict[str, str]:
 
 
 def notices(config: NodeConfig) -> list[str]:
-    """Returns the harmless keys that have a non-default value but no effect."""
+    """Returns the keys that are set to a non-default value, but have no effect and are harmless to ignore."""
     found: list[str] = []
     for name, text in config.original.items():
         key = find_key(name)
@@ -188,7 +188,10 @@ def unknown_keys(config: NodeConfig) -> list[str]:
 
 
 def refused_unknown(name: str) -> str | None:
-    """Returns why an unknown key is unsafe to ignore, as for a security plug-in's key. Returns None if it is safe."""
+    """Returns why an unknown key is unsafe to ignore, for example because it configures a security plug-in.
+
+    Returns None if the key is safe to ignore.
+    """
     for known, reason in REFUSED_UNKNOWN_KEYS.items():
         if name == known or (known.endswith(".") and name.startswith(known)):
             return reason
@@ -374,8 +377,8 @@ assert all(name in BROKER_KEYS for pair in _NOT_ABOVE for name in pair)
 def open_listener_warnings(config: NodeConfig) -> list[str]:
     """Returns a warning if any listener lets other machines connect with full access and without authentication.
 
-    The list has at most one warning, which covers all such listeners. Apache Kafka has no such warning. It is useful
-    because a node often starts on a laptop, and later moves to a network with the same settings.
+    The list has at most one warning, which covers all such listeners. Apache Kafka has no such warning. The warning is
+    useful because a node often starts on a laptop, and later moves to a network with the same settings.
     """
     if has_authorizer(config) and not allows_without_acl(config) and ANONYMOUS not in super_users(config):
         return []
@@ -390,7 +393,7 @@ def open_listener_warnings(config: NodeConfig) -> list[str]:
 
 
 def _is_open(config: NodeConfig, endpoint: Endpoint) -> bool:
-    """Whether clients can connect without authenticating."""
+    """Whether clients can connect to this listener without authenticating."""
     protocol = config.listener_security_protocol_map[endpoint.listener_name]
     if protocol != "SSL":
         return protocol == "PLAINTEXT"

@@ -31,7 +31,10 @@ class IntervalError(ConfigError):
 
 
 def check_client_metrics(settings: Mapping[str, str]) -> None:
-    """Validates a subscription's settings. Raises ConfigError (UnknownKeyError, IntervalError)."""
+    """Validates the settings of a client metrics subscription.
+
+    Raises ConfigError, or one of its subclasses UnknownKeyError and IntervalError.
+    """
     for name in settings:
         if name not in CLIENT_METRICS_KEYS:
             raise UnknownKeyError(f"Unknown client metrics configuration: {name}")
@@ -61,7 +64,10 @@ class Subscription(NamedTuple):
     """The name prefixes of the subscribed metrics; `*` stands for all."""
     interval_ms: int
     match: Mapping[str, re.Pattern[str]]
-    """Patterns by client attribute. Each must match the whole attribute."""
+    """The regexes that select the subscription's clients, by client attribute such as `client_id`.
+
+    Each regex must match the attribute's whole value.
+    """
 
     @classmethod
     def of(cls, settings: Mapping[str, str]) -> Subscription:

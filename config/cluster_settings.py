@@ -1,5 +1,6 @@
-"""Selects the settings in a node's server.properties that should be equal on all nodes, and merges them if nodes
-disagree. No I/O.
+"""Selects the settings in a node's server.properties that should be equal on all nodes.
+
+If the nodes disagree about a setting, this module picks one value. No I/O.
 
 Kafka does not store server.properties in the cluster metadata. So brokers report these settings themselves, for
 `barnabas join` and for the backup.
@@ -58,8 +59,8 @@ def report_settings(static: Mapping[str, str], per_broker: Mapping[str, str]) ->
     """Returns this broker's values of the settings that should be equal on all nodes, for `barnabas join` and the
     backup.
 
-    `static` is the broker's server.properties. `per_broker` has the dynamic settings for this broker alone. They are
-    included because, like the file, they would not reach another node by themselves.
+    `static` is the broker's server.properties. `per_broker` has the dynamic settings for this broker alone. These are
+    included because, like server.properties, they do not automatically apply to a new node.
     """
     return select_cluster_settings(merge_layers(static, usable_settings(per_broker, is_cluster_default=False)))
 
@@ -68,8 +69,8 @@ def merge_settings(nodes: Mapping[int, ClusterSettings]) -> dict[str, str | None
     """Merges the settings of several nodes into one set.
 
     Retention and durability settings get the safest value. Any other key gets the most common value among the nodes
-    that set it. In a tie, the lowest node id wins, because older releases stored the user's settings only on the first
-    node.
+    that set it. In a tie, the value of the lowest node id wins, because older releases stored the user's settings only
+    on the first node.
     """
     ordered = [nodes[node] for node in sorted(nodes)]
     merged = dict(ordered[0])
@@ -99,9 +100,9 @@ def find_conflicts(nodes: Mapping[int, ClusterSettings]) -> list[Conflict]:
 
 
 def find_safer_values(own: ClusterSettings, other: ClusterSettings) -> dict[str, str]:
-    """Compares two nodes' retention and durability settings, and finds the keys whose value in `own` is less safe.
+    """Finds the retention and durability settings whose value is less safe on the node `own` than on the node `other`.
 
-    Returns the safe value for each of these keys.
+    Returns the safest value for each of these keys.
     """
     return {each.key: each.safest for each in find_differences({0: own, 1: other}) if each.values[0] != each.safest}
 

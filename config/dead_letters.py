@@ -1,7 +1,8 @@
 """The settings that decide whether a topic accepts dead letters from share groups.
 
 The broker writes dead letters with its own permissions. So a topic must opt in: its name must have the cluster's prefix
-for dead letter topics, and its settings must enable them. Counterpart: ShareGroupDLQStateManager.validateDlqTopic.
+for dead letter topics, and its settings must enable dead letters. Counterpart:
+ShareGroupDLQStateManager.validateDlqTopic.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ HEADER_PREFIX: Final = "__dlq.errors."
 VALUE_MISSING: Final = f"{HEADER_PREFIX}value.missing"
 """The name of the record header that explains why a dead letter lacks the original record's value.
 
-The header is added only if the share group is configured to copy values. Apache Kafka does not write it.
+The header is added only if the share group is configured to copy values. Apache Kafka does not write this header.
 """
 
 

@@ -9,7 +9,7 @@ DESCRIPTORS_MAX: Final = 1_048_576
 
 
 def raise_descriptor_limit() -> int:
-    """Raises the limit of file descriptors as far as the system lets this process, and returns the new limit."""
+    """Raises the limit of file descriptors as far as the system allows, and returns the new limit."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     wanted = DESCRIPTORS_MAX if hard == resource.RLIM_INFINITY else hard
     while soft != resource.RLIM_INFINITY and soft < wanted:

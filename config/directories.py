@@ -2,10 +2,10 @@
 
 Apache Kafka reads server.properties as ISO-8859-1. So if the path `Málaga` is saved as UTF-8, Kafka puts its data in
 the directory `MÃ¡laga`. A node that starts from the same file must find that data. If both directories exist, the one
-with more content is used. If they tie, or neither exists, the path is used as written, so data under that name stays in
-use.
+with more content is used. If neither has more content, or neither exists, the path is used as written (`Málaga`). So
+any data in that directory stays in use.
 
-The same choice is made for a path that is not valid UTF-8. Releases before 0.6.0 replaced its invalid bytes with
+The same choice is made for a path that is not valid UTF-8. Releases before 0.6.0 replaced the path's invalid bytes with
 U+FFFD, and may have put the data under the resulting name.
 """
 
@@ -30,8 +30,9 @@ _QUOTES = {'"': '"', "'": "'", "“": "”", "„": "“”", "”": "”", "‘
 def choose_folders(key: str, written: str, as_latin_1: str | None) -> tuple[str, list[str]]:
     """Decides which directories a setting such as log.dirs refers to, if its paths have non-ASCII characters.
 
-    `written` is the value as the user meant it, and `as_latin_1` is the value as Apache Kafka would misread it. Of each
-    two paths, the directory with more content wins. Returns the chosen value, and notices for the log.
+    `written` is the value as the user meant it, and `as_latin_1` is the value as Apache Kafka would misread it. Where
+    the two spellings of a path differ, the directory with more content is chosen. Returns the setting's value with the
+    chosen paths, and notices to log.
 
     Raises ConfigError for a path in quotes, unless a directory with that literal name exists.
     """
@@ -63,8 +64,8 @@ def replace_surrogates(text: str) -> str:
 def keep_path_bytes(key: str, value: str) -> str:
     """Replaces the lone surrogate characters in a setting's value with U+FFFD.
 
-    Python uses some surrogates to represent the bytes of a file name that is not UTF-8. In a path setting, those are
-    kept.
+    Python uses some surrogates to represent the bytes of a file name that is not UTF-8. If the setting is a path, these
+    surrogates are kept.
     """
     is_path = key in PATH_KEYS or _FILE_KEY.fullmatch(key)
     return (_OTHER_THAN_BYTE if is_path else _SURROGATE).sub("\ufffd", value)
@@ -90,7 +91,8 @@ def _split(key: str, text: str) -> list[str]:
 def _content(folder: str) -> tuple[bool, ...]:
     """Returns a sort key that ranks a directory by its content.
 
-    From highest to lowest: it has a node's data, it has any file, it is empty, it does not exist.
+    From highest to lowest: a directory with a node's data, one with any other file, an empty one, and one that does not
+    exist.
     """
     path = Path(folder)
     try:

@@ -1,8 +1,8 @@
 """Dynamic configuration of topics, brokers and groups.
 
 A topic's setting comes from the first of these layers that has it: the topic's own settings, this broker's dynamic
-settings, the cluster-wide dynamic defaults, server.properties, and the built-in default. In the broker's layers a topic
-key has other names (synonyms), which a table below lists.
+settings, the cluster-wide dynamic defaults, server.properties, and the built-in default. In all layers but the first, a
+topic key has other names (synonyms), such as `log.retention.ms` for `retention.ms`.
 
 `ConfigLayers` holds these layers, and provides values, validation and DescribeConfigs entries. Pure; the dynamic values
 come from the metadata image. Counterpart: `DynamicBrokerConfig`, `ServerTopicConfigSynonyms`, `LogConfig.validate`,
@@ -103,7 +103,7 @@ _GROUP_KEYS_ALONE = {
 }
 _STREAMS_ASSIGNOR = "streams.assignor.name"
 _STREAMS_ASSIGNORS = "group.streams.assignors"
-"""The broker key that lists the assignors from which a streams group may choose, the default first."""
+"""The broker key that lists the assignors from which a streams group may choose. The first is the default."""
 
 
 class ConfigSource(IntEnum):
@@ -126,7 +126,7 @@ class EntrySynonym(NamedTuple):
 
 
 class ConfigEntry(NamedTuple):
-    """One key as DescribeConfigs shows it; a secret has no value."""
+    """One setting as DescribeConfigs shows it. The value of a secret setting is left out."""
 
     key: ConfigKey
     value: str | None
@@ -175,11 +175,11 @@ class ConfigLayers:
                 self._topic_defaults[name] = KEEPING_VALUES[name]
 
     def replaced_topic_key(self, ignored: StoredKey) -> str | None:
-        """Returns the topic key that gets a safe default because this node ignores an unusable stored broker setting.
+        """Returns the topic key whose default changes because this node ignores the stored broker setting `ignored`.
 
-        For example, if `log.retention.ms` is ignored, the result is `retention.ms`, and topics then default to keeping
-        their records. Returns None if `ignored` does not control the deletion of records, or if another dynamic setting
-        overrides it anyway.
+        A node ignores a dynamic setting that it cannot use. For example, if `log.retention.ms` is ignored, the result
+        is `retention.ms`, and topics then default to keeping their records. Returns None if `ignored` does not control
+        the deletion of records, or if another dynamic setting overrides it anyway.
         """
         for name in KEEPING_VALUES:
             synonyms = [each.name for each in TOPIC_SYNONYMS.get(name, ())]
@@ -196,7 +196,7 @@ class ConfigLayers:
         """Returns the effective value of every topic setting, for a topic whose own settings are `overrides`.
 
         An override that cannot be parsed is replaced by the default. But if the setting controls the deletion of
-        records, it gets the value that deletes nothing.
+        records, it gets the value that deletes nothing, and not the default.
         """
         values = dict(self._topic_defaults)
         for name, text in overrides.items():
@@ -209,7 +209,9 @@ class ConfigLayers:
         return _parsed_or(key, text, KEEPING_VALUES.get(key.name, self._topic_defaults[key.name]))
 
     def check_topic(self, overrides: Mapping[str, str], old_overrides: Mapping[str, str] | None = None) -> None:
-        """Checks that a topic's own settings may change from `old_overrides` to `overrides`. Both are complete sets.
+        """Checks that a topic's own settings may change from `old_overrides` to `overrides`.
+
+        Each has all of the topic's own settings, not only the changed ones.
 
         Raises ConfigError or its subclass UnknownKeyError.
         """
@@ -227,8 +229,8 @@ class ConfigLayers:
     def check_broker(self, settings: Mapping[str, str], stored: Mapping[str, str], *, is_cluster_default: bool) -> None:
         """Checks that the `stored` dynamic broker settings may be replaced with `settings`.
 
-        Both are the cluster-wide defaults if `is_cluster_default` is set, and otherwise one broker's settings. Raises
-        ConfigError if this broker could not run with the new settings.
+        If `is_cluster_default` is set, both arguments are cluster-wide defaults. Otherwise they are one broker's
+        settings. Raises ConfigError if this broker could not run with the new settings.
         """
         for name, text in settings.items():
             if text != stored.get(name):
@@ -240,8 +242,8 @@ class ConfigLayers:
     def after(self, settings: Mapping[str, str], stored: Mapping[str, str], *, is_cluster_default: bool) -> NodeConfig:
         """Returns the configuration that this node would have if `settings` replaced the `stored` dynamic settings.
 
-        The node may already be ignoring a stored value as unusable. If `settings` has the same value, it is ignored
-        here too, so that it does not block other changes.
+        The node may already be ignoring a stored value as unusable. If `settings` still has that value, the result
+        ignores it too, so that it does not block other changes.
         """
         settings = {
             name: text
@@ -252,7 +254,7 @@ class ConfigLayers:
         return self.static.reconfigured(merge_layers(self.static.original, *wanted))
 
     def check_group(self, overrides: Mapping[str, str]) -> None:
-        """Validates a group's `overrides` as a whole, and against the broker's bounds. Raises ConfigError."""
+        """Validates a group's own settings, against each other and against the broker's limits. Raises ConfigError."""
         values = {name: self._group_default(name) for name in GROUP_KEYS}
         for name, text in overrides.items():
             if name not in GROUP_KEYS:
@@ -280,8 +282,8 @@ class ConfigLayers:
     def group_number(self, name: str, overrides: Mapping[str, str]) -> int:
         """Returns a group's effective value for a numeric key, given the group's `overrides`.
 
-        The value is clamped to the minimum and maximum that the broker allows, because these may have changed since the
-        override was set.
+        The value is clamped to the minimum and maximum that the broker allows, because these limits may have changed
+        since the override was set.
         """
         value = as_int(self._group_default(name))
         if name in overrides:
@@ -347,7 +349,7 @@ class ConfigLayers:
         return {name: _broker_key(name) for name in texts}
 
     def describe_cluster_default(self, names: Iterable[str] | None = None) -> list[ConfigEntry]:
-        """Returns only the cluster-wide dynamic defaults."""
+        """Returns the DescribeConfigs entries of the cluster-wide dynamic defaults, without the other layers."""
         keys = {name: _broker_key(name) for name in self.cluster_default}
         source = ConfigSource.DYNAMIC_DEFAULT_BROKER
         entries: list[ConfigEntry] = []
@@ -407,7 +409,7 @@ class ConfigLayers:
         return ConfigEntry(key, value, _first_source(chain), key.is_read_only, chain)
 
     def _broker_chain(self, name: str) -> list[EntrySynonym]:
-        """Returns all values set for a broker key or its synonyms, by precedence."""
+        """Returns the values that all layers have for a broker key and its synonyms, highest precedence first."""
         names = broker_synonyms(name)
         layers = (
             (self.broker, ConfigSource.DYNAMIC_BROKER),
@@ -430,7 +432,10 @@ class ConfigLayers:
 
 
 def broker_synonyms(name: str) -> list[str]:
-    """Returns the synonyms of a broker key, including itself. The first one that is set wins."""
+    """Returns a broker key and its synonyms in order of precedence.
+
+    The first of these keys that is set takes effect.
+    """
     key = find_key(name)
     return [name, key.name] if key is not None and key.name != name else list(alternatives(name))
 
@@ -446,7 +451,7 @@ def _broker_key(name: str) -> ConfigKey:
 def _check_repetitions(key: ConfigKey | None, text: str) -> None:
     """Raises BadValueError if a list setting's new value has the same entry twice, as Kafka does.
 
-    Only new values are checked. Those in server.properties, or already stored, may have duplicates.
+    Only new values are checked. A value that is in server.properties, or is already stored, may have duplicates.
     """
     if key is None or key.type is not Type.LIST or not text.strip():
         return
@@ -467,7 +472,10 @@ def _default_key(name: str) -> str:
 
 
 def _group_bounds(name: str) -> tuple[str | None, str | None]:
-    """Returns the broker's keys with the lowest and the highest value that a group may set."""
+    """Returns the names of the two broker keys that set the minimum and the maximum for the group setting `name`.
+
+    A name is None if there is no such limit.
+    """
     kind, _, rest = name.partition(".")
     low, high = f"group.{kind}.min.{rest}", f"group.{kind}.max.{rest}"
     if name == "streams.num.standby.replicas":
@@ -485,7 +493,10 @@ def _parsed_or(key: ConfigKey, text: str, default: ConfigValue) -> ConfigValue:
 def _select_keys(
     keys: Mapping[str, ConfigKey], names: Iterable[str] | None, set_names: Container[str]
 ) -> list[ConfigKey]:
-    """Returns the requested keys, or else all keys sorted by name. Internal keys are included only if they are set."""
+    """Returns the definitions of the keys in `names`, or of all keys if `names` is None, sorted by name.
+
+    An internal key is included only if it is in `set_names`.
+    """
     wanted = keys.keys() if names is None else keys.keys() & set(names)
     return [keys[name] for name in sorted(wanted) if not keys[name].internal or name in set_names]
 

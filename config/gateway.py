@@ -28,7 +28,7 @@ class ServiceBinding(NamedTuple):
     ports: Sequence[int]
     """The ports to try, in order. The service gets the first free one."""
     properties: Mapping[str, str]
-    """The properties from the service's own file."""
+    """The properties from the service's own properties file."""
 
     @property
     def scheme(self) -> str:
@@ -101,7 +101,7 @@ def _properties(key: str, file: str) -> dict[str, str]:
 
 
 def protocols_of(binding: ServiceBinding) -> Sequence[str]:
-    """Returns the security protocols by which a service can reach the cluster, the best first."""
+    """Returns the security protocols with which an HTTP service can connect to the cluster, the preferred one first."""
     api = APIS.get(binding.name)
     if api is not None and (api is REGISTRY or f"{api.client}security.protocol" in binding.properties):
         return [api.protocol(binding.properties)]
@@ -111,8 +111,9 @@ def protocols_of(binding: ServiceBinding) -> Sequence[str]:
 
 
 def listener_for(config: NodeConfig, endpoints: Iterable[Endpoint], protocols: Sequence[str]) -> Endpoint | None:
-    """Returns the broker listener through which a gateway service connects, with a host that is reachable from the
-    node's own machine.
+    """Returns the broker listener through which an HTTP service, such as the console, connects to the cluster.
+
+    The result has a host that is reachable from the node's own machine.
     """
     fitting = [
         each
@@ -140,7 +141,10 @@ def advertised_host(config: NodeConfig, listener: Endpoint) -> str | None:
 
 
 def list_client_addresses(config: NodeConfig, protocol: str) -> list[tuple[str, int]]:
-    """Returns the advertised addresses for a security protocol. The inter-broker one is last: it is often internal."""
+    """Returns the node's advertised addresses that use the security protocol `protocol`.
+
+    The address of the inter-broker listener comes last, because it is often internal.
+    """
     listeners = [
         each for each in config.advertised_listeners if each.host and each.port and each.security_protocol == protocol
     ]

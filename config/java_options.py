@@ -1,4 +1,4 @@
-"""Java system properties (-D) from KAFKA_OPTS that also apply here, where they are ordinary keys.
+"""Reads the Java system properties (-D) in KAFKA_OPTS that Barnabas supports. They become ordinary settings.
 
 Counterpart: kafka-run-class.sh, and System.getProperty in JaasUtils and BrokerSecurityConfigs.
 """
@@ -21,13 +21,17 @@ _KEYS = frozenset(
 
 
 def java_options(environ: Mapping[str, str]) -> dict[str, str]:
-    """Returns the keys that KAFKA_OPTS sets. As in Kafka's scripts, quotes have no meaning in it."""
+    """Returns the supported settings in KAFKA_OPTS.
+
+    As in Kafka's scripts, quotes in the variable have no special meaning.
+    """
     return {key: value for key, value in _system_properties(environ).items() if key in _KEYS}
 
 
 def client_java_options(environ: Mapping[str, str]) -> dict[str, str]:
-    """Returns the keys that KAFKA_OPTS sets for a client: those for a node, plus Java's default key store and trust
-    store.
+    """Returns the settings in KAFKA_OPTS that apply to a client.
+
+    These are the settings that a node reads, plus Java's default key store and trust store.
     """
     stores = {key: value for key, value in _system_properties(environ).items() if key.startswith("javax.net.ssl.")}
     return java_options(environ) | stores

@@ -18,7 +18,10 @@ from config.restore_keys import RESTORE_KEYS, TAKE_OVER
 
 class Scope(Enum):
     CLUSTER = auto()
-    """A cluster-wide setting. `join` copies it from the running nodes, and `restore` copies it from the backup."""
+    """A cluster-wide setting.
+
+    `barnabas join` copies it from the running nodes, and `barnabas restore` copies it from the backup.
+    """
     STORED = auto()
     """A setting whose value is stored in the cluster's metadata, or in the cluster key file from `barnabas init`.
 
@@ -137,8 +140,8 @@ _PLUGIN_PREFIXES: Final = {
 def find_table_name(name: str, settings: Mapping[str, str | None]) -> str | None:
     """Returns the name under which a setting is defined in the key tables, or None if it is unknown.
 
-    A prefix `listener.name.NAME.` is removed. If `settings` give a plug-in a custom prefix, it is replaced by the
-    default one.
+    A prefix `listener.name.NAME.` is removed. If `settings` define a custom prefix for a plug-in's keys, that prefix is
+    replaced by the plug-in's default prefix.
     """
     names = [name]
     for prefix_key, usual in _PLUGIN_PREFIXES.items():

@@ -1,9 +1,9 @@
 """Parses listeners and advertised listeners.
 
-Pure text handling, no sockets: a host of None stands for every interface, a port of 0 for one that the node picks when
-it opens the listener. Names are upper case, as Kafka keeps them. The role of each listener follows from
-`controller.listener.names` and `inter.broker.listener.name`. Counterpart: `SocketServerConfigs`, `AbstractKafkaConfig`,
-`KafkaConfig.effectiveAdvertised...Listeners`, `QuorumConfig` (KIP-103, KIP-291, KIP-853).
+This module only handles text, and opens no sockets. A host of None stands for every interface. A port of 0 means that
+the node picks a port when it opens the listener. Listener names are upper case, as in Kafka. The role of each listener
+follows from `controller.listener.names` and `inter.broker.listener.name`. Counterpart: `SocketServerConfigs`,
+`AbstractKafkaConfig`, `KafkaConfig.effectiveAdvertised...Listeners`, `QuorumConfig` (KIP-103, KIP-291, KIP-853).
 """
 
 from __future__ import annotations
@@ -57,8 +57,10 @@ class Voter(NamedTuple):
 
 
 def parse_endpoints(key: str, entries: Iterable[str], protocols: Mapping[str, str]) -> list[Endpoint]:
-    """Returns the endpoints of `listeners` or `advertised.listeners`. Their names must differ and have a security
-    protocol."""
+    """Returns the endpoints of `listeners` or `advertised.listeners`.
+
+    Each listener must have a unique name and a security protocol.
+    """
     endpoints: list[Endpoint] = []
     for entry in entries:
         match = _ENDPOINT.fullmatch(entry)
@@ -79,7 +81,10 @@ def parse_endpoints(key: str, entries: Iterable[str], protocols: Mapping[str, st
 
 
 def problem_with_ports(endpoints: Iterable[Endpoint]) -> str | None:
-    """Returns an error if two listeners share a port. Sharing is allowed only between an IPv4 and an IPv6 address."""
+    """Returns an error message if two listeners share a port.
+
+    Sharing is allowed only between an IPv4 and an IPv6 address.
+    """
     by_port: dict[int, list[Endpoint]] = {}
     for endpoint in endpoints:
         if endpoint.port:
@@ -123,8 +128,8 @@ def effective_protocol_map(
 ) -> dict[str, str]:
     """Returns listener.security.protocol.map with the implied entries for the controller listeners.
 
-    They are added as PLAINTEXT only if the user has not set the map (`is_explicit` is False) and no listener is named
-    after a secure protocol.
+    The controller listeners are added, as PLAINTEXT, only if the user has not set the map (`is_explicit` is False) and
+    no listener is named after a secure protocol.
     """
     secured = {"SSL", "SASL_SSL", "SASL_PLAINTEXT"}
     names = {entry.partition(":")[0].upper() for entry in listener_entries}

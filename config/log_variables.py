@@ -1,4 +1,4 @@
-"""Reads the log levels from the variables with which apache/kafka and cp-kafka configure Log4j."""
+"""Reads the log levels from the Log4j environment variables of the apache/kafka and cp-kafka images."""
 
 from __future__ import annotations
 
@@ -47,7 +47,10 @@ SUBSYSTEM_OF_LOGGER: Final = {
 
 
 def read_log_levels(environ: Mapping[str, str]) -> tuple[Setting | None, list[str]]:
-    """Returns the value for `barnabas.log.level`, and warnings. As in Log4j, a wrong level does not stop the node."""
+    """Returns the value for `barnabas.log.level`, and warnings.
+
+    As in Log4j, an invalid level does not stop the node.
+    """
     entries = {
         ROOT_VARIABLE: [f"root={environ.get(ROOT_VARIABLE, '')}"],
         LOGGERS_VARIABLE: environ.get(LOGGERS_VARIABLE, "").split(","),

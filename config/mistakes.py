@@ -1,7 +1,7 @@
 """Detects likely mistakes in a properties file: misspelt keys, shell syntax or another format, quoted values.
 
-Like Apache Kafka, the node ignores unknown keys and takes values literally. But it points out the likely mistakes in a
-warning or, if the configuration is invalid, in hints after the errors. Pure.
+Like Apache Kafka, the node ignores unknown keys and takes values literally. But it points out likely mistakes in a
+warning. If the configuration is invalid, it shows them as hints after the errors instead. Pure.
 """
 
 from __future__ import annotations
@@ -26,7 +26,10 @@ _ASSIGNMENT = re.compile(r"(?:-\w+\s+)*[\"']?([A-Za-z][\w.-]*)\s*=")
 
 
 def unknown_key_warning(name: str, value: str, source: str) -> str:
-    """Returns a warning about an unknown key. `source` follows the name, and says where the key was set."""
+    """Returns a warning about an unknown key.
+
+    `source` is a phrase that says where the key was set, and is printed after the key's name.
+    """
     if zookeeper_keys([name]):
         return f"{name}{source} has no effect: there is no ZooKeeper for a node with process.roles"
     similar = similar_key(_assigned_variable(name, value) or name)
@@ -47,8 +50,9 @@ def misspelt_folders(config: NodeConfig) -> list[str]:
 
 
 def joined_folders(config: NodeConfig) -> list[str]:
-    """Returns an error for each entry of log.dirs that does not exist and looks like several paths with a wrong
-    separator, such as `/a;/b`.
+    """Returns an error for each entry of log.dirs that looks like several paths with a wrong separator.
+
+    An example is `/a;/b`. An entry is accepted if a directory with that exact name exists.
     """
     return [
         f"log.dirs = {folder}{config.describe_source('log.dirs')}: directories are separated by commas, and none has "
@@ -59,7 +63,7 @@ def joined_folders(config: NodeConfig) -> list[str]:
 
 
 def hints(entries: Sequence[FileProperty]) -> list[str]:
-    """Returns hints about why a file may have been misread."""
+    """Returns hints about why a properties file may have been parsed differently than the user intended."""
     if zookeeper_keys(entry.key for entry in entries):
         return []  # That error is already reported, and explains the rest.
     unknown = [entry for entry in entries if find_key(entry.key) is None and refused_unknown(entry.key) is None]
@@ -96,7 +100,8 @@ def similar_key(name: str) -> str | None:
 def _assigned_variable(name: str, value: str) -> str | None:
     """Returns the variable's name if a line of a properties file is really a shell assignment, and otherwise None.
 
-    For example, `export KAFKA_LOG_DIRS=/data` is parsed with the `name` `export`. The result is `KAFKA_LOG_DIRS`.
+    For example, `export KAFKA_LOG_DIRS=/data` is parsed as a property whose `name` is `export`. The result is then
+    `KAFKA_LOG_DIRS`.
     """
     match = _ASSIGNMENT.match(value) if name.lower() in _SHELL_WORDS else None
     return match.group(1) if match else None

@@ -121,15 +121,18 @@ class NodeConfig(BrokerAttributes):
         return self.values[name]
 
     def listener_value(self, listener_name: str, name: str) -> ConfigValue:
-        """Returns the value of a key for one listener: that of `listener.name.NAME.KEY`, else that of the key
-        itself."""
+        """Returns the value of a key for one listener.
+
+        This is the value of `listener.name.NAME.KEY` if that is set, and otherwise the value of the key without the
+        prefix.
+        """
         text = self.original.get(f"listener.name.{listener_name.lower()}.{name}")
         return self.values[name] if text is None else BROKER_KEYS[name].parse(text)
 
     def listener_properties(self, listener_name: str) -> dict[str, str]:
         """Returns all settings as they apply to one listener.
 
-        Keys with the prefix `listener.name.NAME.` lose the prefix, and override the others.
+        Keys with the prefix `listener.name.NAME.` lose the prefix, and override the same keys without a prefix.
         """
         prefix = f"listener.name.{listener_name.lower()}."
         own = {name[len(prefix) :]: text for name, text in self.original.items() if name.startswith(prefix)}
@@ -177,7 +180,7 @@ class NodeConfig(BrokerAttributes):
         return found
 
     def reconfigured(self, original: Mapping[str, str]) -> NodeConfig:
-        """Returns a new configuration with other settings in place of `original`."""
+        """Returns a new configuration that is parsed from the given settings, instead of from `self.original`."""
         return NodeConfig(original, self.sources, self.insecure_ignore)
 
     def describe_source(self, name: str) -> str:

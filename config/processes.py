@@ -8,8 +8,9 @@
 - the configured `broker.rack`, or else the host name, so that replicas are spread over hosts
 - the configured `process.roles` if k is 0, and otherwise `broker`: one voter per host, since a host fails as a whole.
 
-Without a file, internal topics get Apache Kafka's default replication factor if there are enough nodes. A key that the
-user has not set counts as unset on every node. Pure: a NodeConfig in, settings out. Apache Kafka has no counterpart.
+Without a server.properties, internal topics get Apache Kafka's default replication factor if there are enough nodes. A
+key that the user has not set counts as unset on every node. The functions are pure: they take a NodeConfig, and return
+settings. Apache Kafka has no counterpart.
 """
 
 from __future__ import annotations
@@ -33,7 +34,10 @@ _MIN_ISR = ("transaction.state.log.min.isr", "share.coordinator.state.topic.min.
 
 
 def process_settings(config: NodeConfig, number: int, count: int, host_name: str) -> dict[str, str]:
-    """Returns the settings of process `number` of `count` that differ from those of `config`."""
+    """Returns the settings in which one node of `serve --processes` differs from `config`.
+
+    `number` is the node's index, counted from 0, and `count` is the number of nodes.
+    """
     node_id = config.node_id + NODE_IDS_APART * number
     settings = _replicas(config, count)
     settings["node.id"] = str(node_id)
@@ -80,8 +84,8 @@ def check_processes(config: NodeConfig, count: int) -> None:
 def _with_controller_port(config: NodeConfig) -> list[Endpoint]:
     """Returns all listeners, with new ports for the controller listeners.
 
-    `serve --processes` shifts each further node's ports by 10. The new ports are chosen so that they never collide with
-    a shifted broker or metrics port.
+    `serve --processes` gives each node ports that are 10 higher than those of the previous node. The new controller
+    ports are chosen so that they never collide with any node's broker or metrics port.
     """
     taken = {config.metrics_port % PORTS_APART, *(endpoint.port % PORTS_APART for endpoint in config.broker_listeners)}
     endpoints = list(config.broker_listeners)

@@ -82,8 +82,8 @@ def load_node_config(
     """Loads and validates this node's configuration. Raises ConfigError.
 
     If `environ` is None, no environment variables are read. `at_port` has the settings implied by `--port`. `derived`
-    has the KEY=VALUE settings for one node of `serve --processes`, which override all others. With `is_for_serving`,
-    keys that have no effect cause warnings.
+    has the KEY=VALUE settings for one node of `serve --processes`, which override all others. If `is_for_serving` is
+    true, a key that has no effect causes a warning.
     """
     settings = _Settings()
     ignored = frozenset(insecure_ignore)
@@ -213,7 +213,7 @@ class _Settings:
             self._set(METRICS_PORT, settings[METRICS_PORT], BUILT_IN)
 
     def derive_listeners(self) -> None:
-        """Derives `listeners` from the environment's advertised listeners, unless it is set."""
+        """Derives `listeners` from the environment's advertised listeners, unless `listeners` is already set."""
         source = self.sources.get("advertised.listeners", "")
         is_broker = self.texts.get("process.roles", "broker").strip() != "controller"
         if source.startswith(SOURCE) and "listeners" not in self.texts and is_broker:
@@ -224,7 +224,10 @@ class _Settings:
             del self.texts[key]
 
     def add_zookeeper(self, environ: Mapping[str, str], *, has_file: bool) -> bool:
-        """Applies the ZooKeeper variables if `zookeeper.connect` is set, and returns whether it is."""
+        """Applies the ZooKeeper environment variables if `zookeeper.connect` is set.
+
+        Returns whether that key is set.
+        """
         found = {
             key: each for key, each in zookeeper_settings(environ).items() if self.sources.get(key) != "--override"
         }
@@ -248,9 +251,9 @@ class _Settings:
                 self._set(key, value, self.sources.get(key, BUILT_IN))
 
     def check_file(self) -> None:
-        """Resolves the file's directory paths, and records likely mistakes.
+        """Resolves the directory paths in server.properties, and records likely mistakes in that file.
 
-        Only values that are not overridden are checked.
+        A value is skipped if the environment or the command line overrides it.
         """
         for key, entry in {entry.key: entry for entry in self._of_file or ()}.items():
             if self.texts.get(key) != entry.value or key not in BROKER_KEYS:

@@ -18,7 +18,7 @@ class Property(NamedTuple):
 
 
 def parse_properties(text: str) -> Iterator[Property]:
-    """Returns the entries of a .properties text, as `java.util.Properties.load` reads them. Raises ConfigError."""
+    """Yields the entries of a .properties text, as `java.util.Properties.load` reads them. Raises ConfigError."""
     for line, content in _logical_lines(text):
         end = _end_of_key(content)
         rest = content[end:].lstrip(_BLANKS)
@@ -55,7 +55,10 @@ def split_lines(text: str) -> list[str]:
 
 
 def _logical_lines(text: str) -> Iterator[tuple[int, str]]:
-    """Yields the lines, joined where they end in an odd number of backslashes, without comments and blank lines."""
+    """Yields the logical lines of a .properties text, each with its line number. Comments and blank lines are skipped.
+
+    A line that ends in an odd number of backslashes is joined with the next line.
+    """
     lines = split_lines(text)
     number = 0
     while number < len(lines):

@@ -46,7 +46,10 @@ def set_properties(text: str, changes: Mapping[str, str | None]) -> str:
 
 
 def _escape(text: str, *, is_key: bool = False) -> str:
-    """Escapes as little as possible, because people read and search the file."""
+    """Escapes a key or value for a .properties file.
+
+    It escapes as little as possible, because people read and search the file.
+    """
     written = []
     for position, character in enumerate(text):
         if character == " " and (is_key or position == 0):

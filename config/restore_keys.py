@@ -1,7 +1,7 @@
 """The names of the cluster-wide settings that `barnabas restore` writes into the metadata.
 
 These settings keep one cluster from writing to the backup or the tiered segments of another cluster. Therefore no
-request may change them.
+request may change these settings.
 """
 
 from __future__ import annotations
@@ -13,10 +13,10 @@ READ_ONLY: Final = "barnabas.read.only"
 RESTORE_EPOCH: Final = "barnabas.restore.leader.epoch"
 RESTORE_KEYS: Final = frozenset({GENERATION, READ_ONLY, RESTORE_EPOCH})
 TAKE_OVER: Final = "barnabas.backup.take.over"
-"""The key with which an operator gives a backup back to the original cluster, after a restored cluster has taken it
-over.
+"""The key with which an operator lets the original cluster write to its backup again.
 
-Unlike RESTORE_KEYS, this key can be changed by a request.
+This is needed after a cluster that was restored from the backup has taken over writing to it. Unlike RESTORE_KEYS, this
+key can be changed by a request.
 """
 
 METADATA_OFFSET_GAP: Final = 1_000_000_000

@@ -1,10 +1,10 @@
 """Turns retention off on a node that has existing records, but does not know how long they should be kept. No I/O.
 
-This is called the *retention hold*. It is `log.retention.hours=-1` in server.properties, which is Kafka's own way to
-say "forever". So it applies from the first start, and older releases and Apache Kafka obey it too. That key has the
-lowest precedence among the three retention keys. So any retention that is set for a topic, for the cluster or in the
-file overrides the hold. A second key, `barnabas.retention.held`, only records that the operator did not choose this
-value.
+This is called the *retention hold*. It consists of `log.retention.hours=-1` in server.properties, which is Kafka's own
+way to say "forever". So the hold applies from the first start, and older releases and Apache Kafka obey it too.
+`log.retention.hours` has the lowest precedence among the three retention keys. So any retention that is set for a
+topic, for the cluster or in the file overrides the hold. A second key, `barnabas.retention.held`, only records that the
+operator did not choose this value.
 """
 
 from __future__ import annotations
@@ -35,9 +35,9 @@ def choose_first_retention(
 ) -> Mapping[str, str]:
     """Returns the retention settings to add to the server.properties of a node that starts with existing data.
 
-    If the user has chosen a retention (`chosen_ms`), it is used. Nothing is added if the data's original settings are
-    known, or if `settings` already has a retention. Otherwise the result turns retention off, so that no records are
-    deleted by accident.
+    If the user has chosen a retention (`chosen_ms`), it is used. Nothing is added if the settings of the cluster that
+    wrote the data are known (`are_settings_known`), or if `settings` already has a retention. Otherwise the result
+    turns retention off, so that no records are deleted by accident.
     """
     if chosen_ms is not None:
         return {RETENTION_MS: str(chosen_ms)}

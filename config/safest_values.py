@@ -18,7 +18,7 @@ Choice = Callable[[Sequence[str]], str]
 
 
 def _choose_largest(values: Sequence[str]) -> str:
-    """Returns the largest value, where a negative one means no limit."""
+    """Returns the largest value, where a negative value means "no limit" and so counts as the largest."""
     return max(values, key=lambda each: math.inf if int(each) < 0 else int(each))
 
 
@@ -106,7 +106,7 @@ def read_value(name: str, settings: Mapping[str, str | None]) -> str:
 def find_differences(nodes: Mapping[int, Mapping[str, str | None]]) -> list[Difference]:
     """Returns the retention and durability settings on which the nodes differ.
 
-    A key that a node lacks has its default. Raises ConfigError.
+    If a node does not set a key, the key's default is used for that node. Raises ConfigError.
     """
     differences = []
     for name, choose in _CHOICES.items():

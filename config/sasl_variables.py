@@ -1,8 +1,8 @@
 """Turns bitnami/kafka's variables for SASL users into settings.
 
-PLAIN users become the login modules of the listeners, and SCRAM users the first users of a new cluster. A key or a JAAS
-file always wins over these variables. A user exists only if a variable gives its password: bitnami/kafka's default
-password is public. Messages name variables, and never their values.
+PLAIN users become the login modules of the listeners. SCRAM users become the first users of a new cluster. An explicit
+setting or a JAAS file always overrides these variables. A user is created only if a variable gives its password,
+because bitnami/kafka's default password is public. Messages name variables, and never their values.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ _SCRAM_MODULE: Final = "org.apache.kafka.common.security.scram.ScramLoginModule"
 
 
 class _NodeLogin(NamedTuple):
-    """The names of the environment variables and of the setting that configure how nodes log in to each other."""
+    """The names of the environment variables, and the name of the setting, that configure logins between nodes."""
 
     user_variable: str
     password_variable: str
@@ -104,7 +104,7 @@ class _Translation:
         """Returns the name of the inter-broker listener.
 
         If no setting names it, this predicts the choice that a node with ZooKeeper settings makes later. Among the
-        listeners in `opened`, that is PLAINTEXT, or else INTERNAL, or else the first.
+        listeners in `opened`, such a node chooses PLAINTEXT, or else INTERNAL, or else the first.
         """
         named = self._texts.get("inter.broker.listener.name") or self._texts.get("security.inter.broker.protocol")
         return (named or next((name for name in ("PLAINTEXT", "INTERNAL", *opened) if name in opened), "")).upper()
@@ -178,7 +178,7 @@ class _Translation:
     def _login(self, node: _NodeLogin, listener_name: str) -> tuple[str, str] | None:
         """Returns the user name and password with which nodes log in to each other at a listener.
 
-        If their variables are not set, adds a message to `missing_logins`, and returns None.
+        If the environment variables for them are not set, this adds a message to `missing_logins` and returns None.
         """
         login = self._credentials(node)
         if login is None:
@@ -236,7 +236,10 @@ def _split(text: str) -> list[str]:
 
 
 def _pairs(text: str) -> list[tuple[str, str]]:
-    """Splits entries such as NAME:PROTOCOL and NAME://HOST:PORT. NodeConfig reports malformed ones."""
+    """Splits each entry of a list, such as NAME:PROTOCOL or NAME://HOST:PORT, at its first colon.
+
+    Malformed entries cause no error here, because NodeConfig reports them.
+    """
     entries = (entry.upper().partition(":") for entry in text.split(",") if entry.strip())
     return [(name.strip(), rest.strip()) for name, _, rest in entries]
 

@@ -20,7 +20,7 @@ def format_scram_users(passwords: Mapping[str, str]) -> str:
 
 
 def initial_scram_users(config: NodeConfig) -> dict[str, str]:
-    """Returns the password of each user. Raises ConfigError, which contains no part of the value."""
+    """Returns the password of each user. Raises ConfigError, whose message never quotes the setting's value."""
     try:
         users = json.loads(config.barnabas_initial_scram_users or "{}")
     except ValueError:

@@ -1,6 +1,7 @@
-"""The gateway's services, and the names of their settings.
+"""The HTTP services that run in a node's gateway process, and the names of their settings.
 
-The registry and the REST proxy accept Confluent's properties and variables, so existing files and containers work.
+The schema registry and the REST proxy accept Confluent's properties and variables, so existing files and containers
+work.
 """
 
 from __future__ import annotations
@@ -17,7 +18,10 @@ a REST proxy there.
 
 class ServiceSpec(NamedTuple):
     name: str
-    """The name of the service's command, which also appears in its keys in a node's file."""
+    """The name of the command that runs the service.
+
+    It is also part of the service's keys in a node's server.properties.
+    """
     title: str
     port: int
     variables: str
@@ -48,7 +52,7 @@ APIS: Final = {api.name: api for api in (REGISTRY, REST)}
 NORMALIZE_KEYS: Final = "normalize.keys"
 """The REST proxy's property that corresponds to a node's `gateway.rest.normalize.keys`."""
 DRY_RUN_HEADER: Final = "barnabas-dry-run"
-"""An HTTP request header that keeps a node's schema registry from creating its Kafka topic to serve the request."""
+"""An HTTP request header that tells a node's schema registry not to create its Kafka topic for this request."""
 HEALTH_PATH: Final = "/barnabas/health"
 """The URL path of the schema registry's health check.
 

@@ -2,8 +2,9 @@
 is both broker and controller.
 
 The user's settings override these defaults. If the user sets the listeners, a controller listener is still added. The
-defaults do not apply if the settings describe a multi-node cluster, by giving only one role, voters or bootstrap
-servers. That is because a single replica of the internal topics is right only for one node.
+defaults do not apply if the settings describe a multi-node cluster, because a single replica of the internal topics is
+right only for one node. Settings describe a cluster if they give the node only one role, or name voters or bootstrap
+servers.
 
 Only a single node formats its directories automatically; see `is_single_node`. Counterpart: `config/server.properties`
 of Apache Kafka with `kafka-storage format --standalone`.
@@ -48,7 +49,8 @@ def settings_at(port: int, *, has_others: bool = False) -> dict[str, str]:
     """Returns the listener and metrics settings that `--port` implies. Port 0 picks free ports.
 
     The option lets a node run beside one that uses the default ports. If the cluster has other nodes (`has_others`),
-    the controller listens on `port + 1`, so that they can find it. Otherwise the controller takes any free port.
+    the controller listens on `port + 1`, so that the other nodes can find it. Otherwise the controller takes any free
+    port.
     """
     listeners = [f"PLAINTEXT://127.0.0.1:{port}"]
     if has_others:
@@ -58,8 +60,9 @@ def settings_at(port: int, *, has_others: bool = False) -> dict[str, str]:
 
 
 def single_node_settings(given: Mapping[str, str]) -> dict[str, str]:
-    """Returns the defaults for a node without a file. `given` are the settings from the environment and the command
-    line.
+    """Returns the defaults for a node without a server.properties.
+
+    `given` are the settings from the environment and the command line.
 
     If `given` describes a cluster, only the data directory is added.
     """
@@ -89,8 +92,8 @@ def single_node_settings(given: Mapping[str, str]) -> dict[str, str]:
 def listener_settings(given: Mapping[str, str], written: list[str], controller_names: list[str]) -> dict[str, str]:
     """Returns the defaults that make custom listeners work on a node that has no server.properties.
 
-    They give the controller listener a security protocol, and choose the inter-broker listener. Without them, the user
-    would get errors about keys that they never set.
+    These defaults give the controller listener a security protocol, and choose the inter-broker listener. Otherwise
+    there would be errors about keys that the user never set.
     """
     protocol_map = BROKER_KEYS["listener.security.protocol.map"]
     inter_broker = ("inter.broker.listener.name", "security.inter.broker.protocol")
@@ -114,7 +117,7 @@ def is_single_node(config: NodeConfig) -> bool:
 
 
 def other_controllers(config: NodeConfig) -> list[Voter] | list[HostPort]:
-    """Returns the controllers that the configuration names beside this node."""
+    """Returns the controllers that the configuration names, except this node."""
     if config.controller_quorum_voters:
         return [voter for voter in config.controller_quorum_voters if voter.id != config.node_id]
     own = [*config.controller_listeners, *config.advertised_controller_listeners]
@@ -130,8 +133,8 @@ def other_controllers(config: NodeConfig) -> list[Voter] | list[HostPort]:
 def is_own_host(host: str) -> bool:
     """Whether a host name or IP address belongs to this machine.
 
-    Host names are not looked up in DNS. One name may stand for several controllers, and resolve only to this machine
-    until the other controllers are up.
+    Host names are not looked up in DNS. DNS could mislead, because one name may stand for several controllers. Until
+    the other controllers are up, that name resolves only to this machine.
     """
     if host.lower() in (*_LOCAL_HOSTS, socket.gethostname().lower()):
         return True

@@ -1,9 +1,9 @@
 """Decides which of the stored dynamic settings a node can use. Pure.
 
 A setting was validated when it was stored, but it can still be unusable. It may have been validated by another release,
-or by a controller that does not know this node's server.properties, or before that file changed. Only the unusable
-setting is ignored. If it controls which records are deleted, it is replaced with the value that deletes nothing,
-because the default might delete more than the user intended.
+or by a controller that does not know this node's server.properties. Or that file may have changed since. Only the
+unusable setting is ignored. If that setting controls which records are deleted, it is replaced with the value that
+deletes nothing, because the default might delete more than the user intended.
 
 Counterpart: DynamicBrokerConfig, which discards a whole update if one key contradicts the others.
 """
@@ -30,7 +30,7 @@ KEEPING_VALUES: Final[Mapping[str, ConfigValue]] = {
     "retention.bytes": -1,
     "retention.ms": -1,
 }
-"""The topic keys that decide which records are deleted, each with the value that keeps them."""
+"""The topic keys that decide which records are deleted, each with the value that deletes no records."""
 
 
 class StoredKey(NamedTuple):
@@ -81,7 +81,10 @@ def topic_problems(overrides: Mapping[str, str]) -> dict[str, str]:
 
 
 def _combine(static: NodeConfig, settings: Mapping[StoredKey, str]) -> tuple[NodeConfig, list[str]]:
-    """Returns the resulting configuration and its contradictions."""
+    """Applies stored dynamic `settings` to the `static` configuration.
+
+    Returns the resulting configuration, and a message for each contradiction between its settings.
+    """
     if not settings:
         return static, []
     try:
@@ -94,9 +97,9 @@ def _combine(static: NodeConfig, settings: Mapping[StoredKey, str]) -> tuple[Nod
 def _culprits(static: NodeConfig, settings: Mapping[StoredKey, str], problems: list[str]) -> list[StoredKey]:
     """Chooses which stored settings to ignore in order to resolve the contradiction `problems[0]`.
 
-    The choice that causes the fewest new contradictions wins. It is normally one setting. It is two if the same key is
-    stored both as a cluster default and for this broker, and both must go. The result is empty if server.properties
-    alone causes the contradiction.
+    It makes the choice that causes the fewest new contradictions. The result is normally one setting. It has two if the
+    same key is stored both as a cluster default and for this broker, and both values must be ignored. The result is
+    empty if server.properties alone causes the contradiction.
     """
     candidates = [[key] for key in settings]
     candidates += [

@@ -28,7 +28,8 @@ _BYTE_ORDER_MARKS = {
 def decode_text(data: bytes, what: str) -> tuple[str, bool]:
     """Returns the text of a file, and whether it is UTF-8.
 
-    `what` is the kind of file that it should be. Raises ConfigError."""
+    `what` names the expected kind of file, for error messages. Raises ConfigError.
+    """
     packed = next((what for magic, what in _BINARY_FORMATS.items() if data.startswith(magic)), None)
     if packed:
         raise ConfigError(f"this is {packed}, and not a {what}")

@@ -2,8 +2,8 @@
 storage plug-in for Kafka.
 
 The plug-in's keys begin with the prefix in `remote.log.storage.manager.impl.prefix`, normally `rsm.config.`. They mean
-the same as in Apache Kafka. If the URL is set, it takes the place of the keys that name the store, and the plug-in's
-other keys still apply.
+the same as in Apache Kafka. If `barnabas.tiered.url` is set, it replaces the plug-in's keys that name the object store,
+and the plug-in's other keys still apply.
 """
 
 from __future__ import annotations
@@ -158,7 +158,7 @@ TUNING_KEYS: Final = (
 def plugin_keys() -> dict[str, ConfigKey]:
     """Returns the definitions of the keys of Aiven's plug-in, by name without the prefix.
 
-    The table is parsed only if a node has such keys.
+    The definitions are parsed on first use, so only if a node's settings have keys of the plug-in.
     """
     tuning = "".join(f"{name} | STRING | null |  | LOW | none\n    It tunes Aiven's plug-in.\n" for name in TUNING_KEYS)
     return parse_table(PLUGIN_TABLE + tuning, "read-only")
@@ -175,7 +175,7 @@ def find_plugin_key(name: str, prefix: str = DEFAULT_PREFIX) -> ConfigKey | None
 
 
 class PluginSettings:
-    """The typed values of the plug-in's keys, by their names without the prefix."""
+    """The typed values of the settings of Aiven's tiered storage plug-in, by name without the `rsm.config.` prefix."""
 
     def __init__(self, config: NodeConfig) -> None:
         self.prefix = config.remote_log_storage_manager_impl_prefix
@@ -187,7 +187,7 @@ class PluginSettings:
         return key.default if text is None else key.parse(text)
 
     def key_pairs(self) -> dict[str, tuple[str, str]]:
-        """Returns the paths of each encryption key pair's public and private key, by id."""
+        """Returns the encryption key pairs by id, each as (path of the public key, path of the private key)."""
         return {
             name: (self[f"{key}.public.key.file"], self[f"{key}.private.key.file"])
             for name in self["encryption.key.pairs"]
@@ -207,7 +207,7 @@ def is_requested(config: NodeConfig) -> bool:
 
 
 def refusal(config: NodeConfig) -> str | None:
-    """Returns why the tiered storage that the settings ask for would not work."""
+    """Returns why the tiered storage that the settings ask for would not work, or None if there is no problem."""
     if not is_requested(config):
         return None
     plugin = config.remote_log_storage_manager_class_name

@@ -75,8 +75,8 @@ def _metadata_value(config: NodeConfig, name: str) -> int:
 def plan_metadata_topic(config: NodeConfig, registered_brokers: int) -> MetadataTopicPlan:
     """Returns the partition count, replication factor and settings with which to create `__remote_log_metadata`.
 
-    If the cluster has too few brokers for the default replication factor, that of `__consumer_offsets` is used. A
-    configured replication factor is never lowered.
+    If the cluster has too few brokers for the default replication factor, the replication factor of
+    `__consumer_offsets` is used. A configured replication factor is never lowered.
     """
     factor = _metadata_value(config, _TOPIC_KEY + "replication.factor")
     min_isr = _metadata_value(config, _TOPIC_KEY + "min.isr")

@@ -147,8 +147,8 @@ def read_environment(environ: Mapping[str, str]) -> EnvironmentSettings:
 def ignored_security_warnings(environ: Mapping[str, str], applied: Collection[str]) -> list[str]:
     """Returns warnings about security-related environment variables that have no effect.
 
-    `applied` names the variables that other code has used, which need no warning. Variables that map to an unknown key
-    are skipped too, because they get a separate warning.
+    `applied` names the variables that other code has used, which need no warning. A variable that maps to an unknown
+    key is skipped too, because it gets a separate warning.
     """
     skipped = {
         name
@@ -181,8 +181,8 @@ def zookeeper_settings(environ: Mapping[str, str]) -> dict[str, Setting]:
 def applied_zookeeper_variables(settings: Mapping[str, Setting]) -> set[str]:
     """Returns the names of the ZooKeeper environment variables that have an effect.
 
-    `settings` is the result of `zookeeper_settings`. Some variables in it have no effect, such as bitnami/kafka's TLS
-    variables.
+    `settings` is the result of `zookeeper_settings`. It also covers variables that have no effect, such as
+    bitnami/kafka's TLS variables.
     """
     protocol = settings["zookeeper.protocol"].value.upper() if "zookeeper.protocol" in settings else ""
     unused = ["zookeeper.tls."]
@@ -194,7 +194,10 @@ def applied_zookeeper_variables(settings: Mapping[str, Setting]) -> set[str]:
 
 
 def cluster_id(environ: Mapping[str, str]) -> str | None:
-    """Returns the cluster id in the CLUSTER_ID variable, or None. It applies to both new and existing directories."""
+    """Returns the cluster id in the CLUSTER_ID variable, or None.
+
+    This id applies to both new and existing log directories.
+    """
     return environ.get(CLUSTER_ID, "").strip() or None
 
 
@@ -209,7 +212,7 @@ def cluster_id_for_new_directories(environ: Mapping[str, str]) -> str | None:
 
 
 def taken_from_environment(config: NodeConfig) -> str:
-    """Returns the keys that have their values from the environment, for the log. Secrets are left out."""
+    """Returns a text for the node's log that lists the settings taken from the environment. Secrets are left out."""
     taken: list[str] = []
     for name, source in sorted(config.sources.items()):
         key = find_key(name)
@@ -219,9 +222,9 @@ def taken_from_environment(config: NodeConfig) -> str:
 
 
 def listeners_for(advertised: Setting) -> Setting:
-    """Returns the listeners that correspond to the advertised ones.
+    """Derives a value for `listeners` from `advertised.listeners`.
 
-    As in the apache/kafka image, a node with only advertised listeners binds their ports on all interfaces.
+    As in the apache/kafka image, a node that sets only advertised listeners binds their ports on all interfaces.
     """
     entries = [_with_any_host(entry.strip()) for entry in advertised.value.split(",")]
     return Setting(",".join(entries), f"from {advertised.source.removeprefix(SOURCE).strip()}")
@@ -236,7 +239,7 @@ def key_of_variable(variable: str) -> str:
 
 
 def properties_in(environ: Mapping[str, str], prefix: str) -> dict[str, str]:
-    """Returns the properties that the variables of a registry or a REST proxy set."""
+    """Returns the schema registry or REST proxy properties that the environment variables with `prefix` set."""
     named = {name.removeprefix(prefix): value for name, value in environ.items() if name.startswith(prefix)}
     return {
         _key_of(name): value
@@ -289,7 +292,7 @@ def _without_gaps(value: str) -> str:
 def _old_addresses(environ: Mapping[str, str], settings: Mapping[str, Setting]) -> dict[str, Setting]:
     """Returns listeners built from the host name and port keys that Apache Kafka had until 3.0.
 
-    A port alone is ignored, because clients also use KAFKA_PORT.
+    A port without a host name is ignored, because clients also use KAFKA_PORT.
     """
 
     def written(name: str) -> str:

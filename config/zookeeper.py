@@ -27,7 +27,7 @@ _OLDEST = frozenset({"brokerid", "enable.zookeeper", "hostname", "topic.partitio
 
 
 def zookeeper_keys(names: Iterable[str]) -> list[str]:
-    """Returns the keys that only a broker with ZooKeeper knows."""
+    """Returns the keys in `names` that only a ZooKeeper-based broker knows."""
     return sorted(name for name in names if name.startswith(_PREFIXES) or name in _OLDEST)
 
 
