@@ -4,8 +4,8 @@ the steps in order.
 Everything here works on `Files` and `ObjectStore`, and gets the time and its ids from the caller, so the simulator can
 run it.
 
-Restored nodes refuse to talk to nodes of the original cluster or of another restore, and vice versa, and log why.
-Apache Kafka and Barnabas 0.1 make no such check.
+Restored nodes refuse to talk to nodes of the original cluster or of another restore. Those nodes refuse too, and the
+reason is logged. Apache Kafka and Barnabas 0.1 make no such check.
 
 A controller that has a backup URL but no data may have lost its disk, and must then not create a new cluster. So if the
 URL holds a backup, or cannot be read, the controller waits to join a running cluster.

@@ -1,4 +1,4 @@
-"""Restores a single node automatically when `barnabas serve` starts it with empty directories.
+"""Restores a single node automatically when `barnabas serve` starts that node with empty directories.
 
 This is done only if the backup shows that the original node stopped cleanly.
 """
@@ -40,8 +40,8 @@ def restore_before_start(
     open_tiered_store: OpenStore = open_store,
     map_function: MapFunction = map,
 ) -> bool:
-    """Restores a single node without data from its backup, and returns True. Returns False if there is no backup, so
-    that the node begins a new cluster.
+    """Restores a single-node cluster from its backup, when the node starts with empty directories. Returns True if the
+    node was restored. Returns False if there is no backup, so that the node begins a new cluster.
 
     Raises RestoreError if there is a backup that cannot be read or restored automatically. `configs` has the node's
     configuration, followed by those of any further nodes from --processes.

@@ -1,4 +1,4 @@
-"""Finds the intact batches among damaged ones, and collects what a restore loses."""
+"""Recovers the intact batches from damaged parts of a backup, and keeps track of the offsets that a restore loses."""
 
 from __future__ import annotations
 
@@ -37,12 +37,12 @@ class Loss(msgspec.Struct, frozen=True, order=True):
     is_aborted: bool = False
     """Whether this entry describes a transaction that the restore has aborted, rather than missing records.
 
-    If True, all records in the offset range are restored. Only those of that one transaction count as aborted.
+    If True, all records in the offset range are restored. Only the records of that one transaction count as aborted.
     """
 
 
 class Losses:
-    """Collects the offsets that a restore loses, and decides whether damage is skipped or ends the restore."""
+    """Collects the offsets that a restore loses, and decides whether damage is skipped or makes the restore fail."""
 
     def __init__(self, *, skips_damage: bool, known: Iterable[Loss] = ()) -> None:
         self.skips_damage = skips_damage
@@ -51,7 +51,7 @@ class Losses:
             self.add(loss)
 
     def report(self, name: TopicPartition, damage: Damage, start_offset: int = 0) -> None:
-        """Records damaged offsets as lost, or raises DamagedLogError if damage may not be skipped.
+        """Records damaged offsets as lost, or raises DamagedLogError if this restore is not allowed to skip damage.
 
         Offsets below `start_offset` are ignored.
         """
@@ -84,7 +84,7 @@ class Losses:
 
 class RangeContent(NamedTuple):
     data: Buffer
-    """The intact batches."""
+    """The bytes of the intact batches in a range that was downloaded from the backup."""
     damage: Sequence[Damage] = ()
 
 
@@ -93,7 +93,8 @@ def lost_range(expected: Range, reason: str) -> RangeContent:
 
 
 def checked_range(expected: Range, data: memoryview) -> RangeContent:
-    """Checks a downloaded range, and returns its intact batches and its damage.
+    """Checks a range of batches that was downloaded from the backup. Returns the intact batches, and the offsets that
+    are lost to damage.
 
     Each batch is checked too, because the checksum of the range does not reveal damage that the log already had before
     the upload.
@@ -117,7 +118,8 @@ def _check_batches(expected: Range, data: memoryview) -> None:
 
 
 def salvage(expected: Range, data: bytes, reason: str, holes: Sequence[range] = ()) -> RangeContent:
-    """Returns the batches of a damaged range that can be trusted, and the lost offsets.
+    """Recovers what it can from a damaged range of batches in the backup. Returns the batches that can be trusted, and
+    the lost offsets.
 
     A batch that touches a byte range in `holes` is dropped, whatever its checksum says.
     """
@@ -151,8 +153,8 @@ def _confirmed(batches: Sequence[RecordBatch], expected: Range) -> Iterator[Reco
     """Yields the batches whose offset and leader epoch are plausible. The CRC covers neither field.
 
     The offset is plausible if there is no gap to the previous or the next batch, or if the batch is at the start or end
-    of the `expected` range. The epoch is plausible if a neighbouring batch has it too, or if it is the range's last
-    epoch.
+    of the `expected` range. The epoch is plausible if a neighbouring batch has the same epoch, or if the backup records
+    that epoch as the range's last.
     """
     for number, batch in enumerate(batches):
         neighbours = [*batches[max(number - 1, 0) : number], *batches[number + 1 : number + 2]]

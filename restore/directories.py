@@ -1,4 +1,4 @@
-"""Writes the files of a node's directories that belong to no partition.
+"""Writes a restored node's files that belong to no partition.
 
     restore-in-progress        the plan, and how far the download is; a node does not start while it exists
     the partitions' folders
@@ -54,7 +54,7 @@ class Progress(msgspec.Struct, frozen=True):
     attempt: str
     """A random id for this restore attempt.
 
-    If the same node is restored into several sets of directories, the id tells them apart.
+    If the same node is restored into several sets of directories, each set gets a different id.
     """
     layout: str
     """A digest of the download's layout, which says where in the files each byte goes.
@@ -62,15 +62,19 @@ class Progress(msgspec.Struct, frozen=True):
     The layout depends on the node's settings. An interrupted download can be continued only with the same layout.
     """
     reads_done: int = 0
-    """How many of the planned read requests are complete, with their data written and synced.
+    """How many of the planned read requests to the object store are complete, with their data written and synced.
 
     A resumed download skips that many requests.
     """
     log_sizes: list[int] | None = None
-    """The size of each log, once the download is complete. A later attempt must not accept a log that has shrunk."""
+    """The size in bytes of each restored log, or None until the download is complete. A resumed restore must not accept
+    a log that has become smaller than this.
+    """
     losses: tuple[Loss, ...] = ()
     holes: dict[str, list[Hole]] = {}
-    """The byte ranges that were left empty because of damage, by the path of the downloaded file."""
+    """The byte ranges that were left empty in the downloaded files, because their batches are damaged in the backup.
+    The key is the path of the downloaded file.
+    """
 
 
 class NodeDirectories:
@@ -83,7 +87,7 @@ class NodeDirectories:
     def read_progress(self) -> Progress | None:
         """Returns the progress of an interrupted restore, or None if the directories are empty.
 
-        Raises RestoreError if they have other data.
+        Raises RestoreError if the directories hold any other data.
         """
         files = self.files
         if files.exists(self._progress_path):
@@ -111,7 +115,9 @@ class NodeDirectories:
                 raise RestoreError(f"{path} is in use: {error}") from None
 
     def remove_logs(self, path: str) -> None:
-        """Removes the logs of an interrupted restore. Raises RestoreError for a folder that has other files too."""
+        """Removes the logs of an interrupted restore. Raises RestoreError if a partition's folder also has files that
+        do not belong to a log.
+        """
         for name in self.files.list_dir(path):
             if name == METADATA_DIRECTORY:
                 self.files.remove_tree(f"{path}/{name}")
@@ -132,7 +138,10 @@ class NodeDirectories:
         self.files.write_atomically(self._progress_path, to_json(progress))
 
     def write_checkpoints(self, path: str, logs: Mapping[TopicPartition, BuiltLog], plan: RestorePlan) -> None:
-        """Marks a log directory as cleanly shut down, with all its records committed."""
+        """Writes a restored log directory's checkpoints and clean shutdown marker.
+
+        The node then starts as after a clean shutdown, with all restored records committed.
+        """
         ends = checkpoints.encode_offsets({name: log.log_end_offset for name, log in logs.items()})
         starts = checkpoints.encode_offsets({name: log.log_start_offset for name, log in logs.items()})
         for name, content in (

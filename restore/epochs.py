@@ -1,4 +1,5 @@
-"""Corrects leader epochs that were damaged before their upload.
+"""Corrects the leader epochs of restored batches, where an epoch was already damaged when its batch was uploaded to the
+backup.
 
 No checksum covers a batch's leader epoch. A wrong epoch can usually be detected by comparing it with the neighbouring
 batches, but not in the first or last batch of an uploaded range. In the restored log, such an epoch would make intact
@@ -24,10 +25,10 @@ class EpochBounds:
         self._epochs = [0, *accumulate((each.last_epoch for each in known), max), new_epoch]
 
     def correct(self, file: File, batches: Iterator[RecordBatch]) -> Iterator[RecordBatch]:
-        """Yields `batches`, which come from `file`.
+        """Yields `batches`, which come from `file`, and corrects their leader epochs in that file.
 
-        If a batch's leader epoch is impossible for its offset, the epoch is overwritten in the file with the nearest
-        possible one.
+        If a batch's leader epoch is impossible for its offset, the epoch is overwritten with the nearest possible
+        epoch.
         """
         is_changed = False
         for batch in batches:

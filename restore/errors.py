@@ -16,4 +16,4 @@ class DamagedLogError(RestoreError):
 
 
 class PointExpiredError(RestoreError):
-    """The backup point expired, and the running cluster deleted it, while it was being read."""
+    """A backup point expired while it was being read, and the running cluster deleted it."""

@@ -1,12 +1,12 @@
-"""Builds the records that reset the consumer groups of a restored cluster. They remove all members, and move committed
-offsets back into the restored logs.
+"""Builds the records that reset the consumer groups of a restored cluster. These records remove all group members, and
+lower any committed offset that lies beyond the end of its restored log.
 
 A consumer that survived the original cluster may have a position beyond the end of the restored log, and would commit
-it. Removing the consumer from its group forces it to join again, and to continue from the restored offsets. Group
-epochs are raised by a large step, so that a delayed request cannot match the epoch of a new membership.
+that position. Removing the consumer from its group forces it to join again, and to continue from the restored offsets.
+Group epochs are raised by a large step, so that a delayed request cannot match the epoch of a new membership.
 
-A committed offset can lie beyond the end of its log only if the backup point is incomplete, which means that some logs
-in it are older than the rest.
+A committed offset can lie beyond the end of its log only if the backup point is incomplete, which means that the point
+has an older state of some logs than of the rest.
 """
 
 from __future__ import annotations
@@ -44,9 +44,10 @@ _MEMBER_KEYS: Final[Mapping[type[Message], tuple[Any, ...]]] = {
         streams_group.StreamsGroupTargetAssignmentMemberKey,
     ),
 }
-"""For each key type of a group member's record, the key types of related records that must be deleted before it.
+"""Maps the key type of a group member's record to the key types of that member's related records.
 
-They are listed in the order that the group coordinator expects.
+The related records must be deleted before the member's own record. They are listed in the order that the group
+coordinator expects.
 """
 _GROUP_KEYS: Final = (
     group.ConsumerGroupMetadataKey,
@@ -60,7 +61,7 @@ _OFFSET_TYPES: Final = record_types_of(group.LegacyOffsetCommitKey, group.Offset
 
 
 def membership_records(batches: Iterable[RecordBatch], now_ms: int) -> Iterator[CoordinatorRecord]:
-    """Yields the records that empty the groups in a partition of `__consumer_offsets`."""
+    """Yields the records that remove all members from the groups in a partition of `__consumer_offsets`."""
     latest = {key: record.value for key, record in _committed(batches, _MEMBERSHIP_TYPES)}
     records = [GROUP_RECORDS.decode(key, value) for key, value in latest.items() if value is not None]
     for record in records:
@@ -90,7 +91,9 @@ def membership_records(batches: Iterable[RecordBatch], now_ms: int) -> Iterator[
 def lowered_offsets(
     batches: Iterable[RecordBatch], ends: Mapping[TopicIdPartition, int]
 ) -> Iterator[CoordinatorRecord]:
-    """Yields offset commits that move each committed offset that lies beyond the end of its log back to that end.
+    """Yields offset commits that lower the groups' committed offsets where necessary.
+
+    A committed offset that lies beyond the end of its restored log is lowered to the log end offset.
 
     `ends` has the log end offsets. `batches` are from one partition of `__consumer_offsets`.
     """
@@ -112,7 +115,9 @@ def lowered_offsets(
 def lowered_share_states(
     batches: Iterable[RecordBatch], ends: Mapping[tuple[Uuid, int], int]
 ) -> Iterator[CoordinatorRecord]:
-    """Yields share snapshot records that remove each share partition's state for offsets beyond the end of its log.
+    """Yields share snapshot records that cut the share groups' state back to the restored logs.
+
+    Each record removes what one share partition knows about offsets beyond the log end offset.
 
     `ends` has the log end offsets. `batches` are from one partition of `__share_group_state`.
     """

@@ -1,4 +1,4 @@
-"""Finds the topics that were deleted between backup points, to help the operator choose a point."""
+"""Finds the topics that were deleted between backup points, to help the operator choose a point to restore."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ def points_with_deleted_topics(
     """Yields each backup point with the names of the topics that were deleted since the previous point.
 
     A deleted topic is listed even if a new topic has taken its name. The list is None if the metadata of either point
-    is unreadable. A point whose header is unreadable is skipped, and its deletions are listed at the next point. Raises
-    StoreError.
+    is unreadable. A point whose header is unreadable is skipped, and the topics deleted before it are listed at the
+    next point. Raises StoreError.
     """
     key, topics = "", dict[Uuid, str]() if numbers.start <= oldest else None
     if numbers and numbers.start > oldest:

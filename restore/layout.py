@@ -1,4 +1,4 @@
-"""Plans the download of a backup: which read requests to make, and where in the segment files each byte goes. Pure.
+"""Plans the download of a backup: which read requests to make, and where in the segment files each byte goes.
 
 An object in the backup holds ranges of batches from many partitions, in no useful order. The sizes of the ranges are
 known, so each range is assigned its position in a segment file before the download. The objects can then be read one
@@ -20,9 +20,9 @@ T = TypeVar("T")
 
 READ_BYTES_MAX: Final = 8 << 20
 SKIPPED_BYTES_MAX: Final = 256 << 10
-"""The most unneeded bytes that one read may include between two ranges.
+"""The most unneeded bytes that one read request to the object store may include between two needed byte ranges.
 
-Reading them is cheaper than another request.
+Reading these bytes is cheaper than making another request.
 """
 _SPAN_MAX: Final = RELATIVE_OFFSET_MAX // 2
 """The most offsets that one restored segment may span.
@@ -43,7 +43,7 @@ class SegmentLayout(NamedTuple):
     """Whether the downloaded data may begin with batches before `base_offset`, which must be dropped.
 
     This is set for the first segment after the part of the log that is in tiered storage. That segment is made from a
-    single range of the backup.
+    single backed-up range of batches.
     """
 
 
@@ -59,7 +59,9 @@ class LogLayout(NamedTuple):
 
 
 class Read(NamedTuple, Generic[T]):
-    """One read request to the object store, with the ranges that it covers and their destinations."""
+    """One read request to the object store, with the backed-up ranges of batches that it covers. Each range comes with
+    a value that says where its bytes go.
+    """
 
     key: str
     position: int
@@ -68,10 +70,10 @@ class Read(NamedTuple, Generic[T]):
 
 
 def lay_out(name: TopicIdPartition, backup: PartitionBackup, segment_bytes: int, tiered_end: int = 0) -> LogLayout:
-    """Divides a partition's backed-up ranges into segments of about `segment_bytes`.
+    """Divides a partition's backed-up ranges of batches into segments of about `segment_bytes`.
 
-    `tiered_end` is the offset at which the part in tiered storage ends. If it is not 0, the first segment begins
-    exactly there.
+    `tiered_end` is the offset at which the log's records in tiered storage end. If `tiered_end` is not 0, the first
+    segment begins exactly there.
     """
     start_offset = max(backup.log_start_offset, tiered_end)
     segments: list[SegmentLayout] = []
@@ -95,7 +97,9 @@ def lay_out(name: TopicIdPartition, backup: PartitionBackup, segment_bytes: int,
 
 
 def plan_reads(ranges: Iterable[tuple[Range, T]]) -> Iterator[Read[T]]:
-    """Yields the read requests for these ranges. Ranges that lie close together in one object share a request."""
+    """Yields the read requests to the object store for these backed-up ranges of batches. Ranges that lie close
+    together in one object share a request.
+    """
     joined: list[tuple[Range, T]] = []
     for item in sorted(ranges, key=lambda item: (item[0].key, item[0].position)):
         if joined and not _fits(joined[0][0], joined[-1][0], item[0]):
@@ -120,6 +124,6 @@ def _read_of(ranges: Sequence[tuple[Range, T]]) -> Read[T]:
 
 
 def batches_from(data: Buffer, offset: int) -> memoryview:
-    """Returns the part of `data` that begins with the first batch that ends at or after `offset`."""
+    """Returns `data` without its leading batches that end before `offset`."""
     position = next((batch.position for batch in iter_batches(data) if batch.last_offset >= offset), len(data))
     return memoryview(data)[position:]

@@ -1,8 +1,9 @@
 """Turns the downloaded segments of a partition into a complete log.
 
-The backup contains only batches. Log recovery checks them, and builds the indexes, leader epochs and producer state.
-Records that the restore itself adds, such as transaction markers, go into a separate segment in the new leader epoch.
-The whole process can be repeated after a crash, because it begins by removing everything but the downloaded segments.
+The backup contains only batches. Log recovery checks the batches, and builds the indexes, leader epochs and producer
+state. Records that the restore itself adds, such as transaction markers, go into a separate segment in the new leader
+epoch. The whole process can be repeated after a crash, because it begins by removing everything but the downloaded
+segments.
 """
 
 from __future__ import annotations
@@ -77,7 +78,7 @@ def build_log(
     any downloaded batch.
 
     In an incomplete backup point, some logs are older than the rest, and `stale_ends` has their end offsets. If a
-    transaction has to be aborted because offsets are lost, it is added to `losses`.
+    transaction has to be aborted because offsets are lost, that transaction is added to `losses`.
     """
     directory, layout, _, _, tiered = download
     name = layout.name.topic_partition
@@ -123,7 +124,8 @@ def _prepare_segments(
 ) -> tuple[int, set[int]]:
     """Turns the downloaded files into segments.
 
-    Returns the size that the log must have, and the producers whose open transactions must not be committed.
+    Returns the size in bytes that the log must have, and the ids of the producers whose open transactions must not be
+    committed.
     """
     directory, layout, size, holes, tiered = download
     name = layout.name.topic_partition
@@ -170,7 +172,7 @@ def _reset_sequences(log: Log) -> None:
     A producer that is still running may have sent more batches after the backup point. Its next sequence number would
     then leave a gap in the restored log. A broker accepts such a gap only from a producer that it does not know.
 
-    The partition's other replicas remove the producers when they become its leader.
+    The partition's other replicas remove these producers too, each when it becomes the partition's leader.
     """
     state = log.producer_state
     if state.producers:
@@ -181,8 +183,8 @@ def _reset_sequences(log: Log) -> None:
 def _closing_records(log: Log, plan: RestorePlan, stale_ends: Mapping[TopicIdPartition, int]) -> list[_ClosingRecord]:
     """Returns the records that the restore appends to the log of an internal topic.
 
-    They delete the transactional ids, empty the groups, and reserve schema ids. This keeps clients that are still
-    running from continuing with their state from the original cluster.
+    The records delete the transactional ids, empty the groups, and reserve schema ids. Otherwise, clients that have
+    outlived the original cluster could continue with their old state.
     """
     topic = log.topic_partition.topic
     if topic == TRANSACTION_STATE_TOPIC:

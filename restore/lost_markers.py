@@ -1,8 +1,8 @@
-"""Aborts the transactions whose marker may be among the lost offsets of a partition.
+"""During a restore, aborts the transactions whose marker may be among a partition's lost offsets.
 
 If a transaction's commit or abort marker is lost, the producer's next marker would decide that transaction too. Aborted
-records could then become visible. So if a producer has a transaction open where the lost offsets begin, its next marker
-is turned into an abort marker.
+records could then become visible. So if a producer has a transaction open where the lost offsets begin, that producer's
+next marker is turned into an abort marker.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ def abort_transactions_at_gaps(
     log is rewritten as an abort marker. If there is no next marker, the caller must append one.
 
     Yields (producer id, loss) for each of these transactions. `open_before` maps producer ids to the first offsets of
-    the open transactions that began in tiered storage.
+    the open transactions that began in the part of the log that is in tiered storage.
     """
     gap_starts = {each.start for each in missing}
     spans = {producer_id: (offset, offset + 1) for producer_id, offset in open_before.items()}

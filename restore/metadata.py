@@ -2,9 +2,10 @@
 
 Topics, settings, ACLs, users and quotas stay. Brokers, controllers and replica assignments are replaced. The result
 describes a cluster whose brokers have all stopped cleanly, with one replica of each partition in sync. Only that
-replica is restored; the others copy it by replication.
+replica is restored; the other replicas copy its records by replication.
 
-If a broker was formatted instead of restored, its partitions have no leader until it is emptied and restored.
+If a broker was formatted instead of restored, its partitions have no leader until that broker's directories are emptied
+and restored.
 """
 
 from __future__ import annotations
@@ -49,7 +50,7 @@ _OF_TIERING: Final = frozenset(
 def restored_image(
     image: MetadataImage, plan: RestorePlan, *, preset_directories: Collection[int] = ()
 ) -> MetadataImage:
-    """Returns the restored cluster's metadata, given that of the backup point.
+    """Returns the restored cluster's metadata, given the backup point's metadata in `image`.
 
     `preset_directories` are the nodes whose directory ids the operator has chosen.
     """
@@ -74,7 +75,10 @@ def restored_image(
 
 
 def _with_selected_topics(image: MetadataImage, plan: RestorePlan) -> MetadataImage:
-    """Returns the metadata with only the topics that `--topics` selects, plus those needed to read or decode them."""
+    """Returns the metadata with only the topics that `--topics` selects, plus the topics that are needed to use them.
+
+    These are the schema registry's topics, and `__remote_log_metadata` if a selected topic is tiered.
+    """
     if not plan.topics:
         return image
     known = image.topics.by_name
@@ -94,7 +98,8 @@ def _is_tiered(values: Mapping[str, str]) -> bool:
 
 
 def _with_schemas_topics(image: MetadataImage, plan: RestorePlan) -> MetadataImage:
-    """Returns the metadata with an empty topic for each schema registry topic that was created after the backup point.
+    """Returns the metadata with the missing schema registry topics added, as empty topics. A registry topic is missing
+    if it was created after the backup point.
 
     The restore writes the highest used schema ids to each registry topic, so that no id is assigned twice. So the topic
     must exist even if the point lacks it.
@@ -110,9 +115,10 @@ def _with_schemas_topics(image: MetadataImage, plan: RestorePlan) -> MetadataIma
 def _registration(broker_id: int, plan: RestorePlan, directory: Uuid) -> BrokerRegistration:
     """Returns the registration of a restored broker, which starts out fenced.
 
-    The registration has no listeners, by which the controller recognizes that a restore wrote it
-    (`broker/controller/brokers.py`). When the broker starts, the controller compares its directory id with `directory`.
-    A different id means that the broker was formatted instead of restored, and must not lead with its empty logs.
+    The registration has no listeners. That tells the controller that a restore wrote it
+    (`broker/controller/brokers.py`). When the broker starts, the controller compares the broker's directory id with
+    `directory`. A different id means that the broker was formatted instead of restored, and must not lead with its
+    empty logs.
     """
     return BrokerRegistration(
         id=broker_id,
@@ -159,7 +165,8 @@ def place_replicas(
     """Returns the replicas of a partition in the restored cluster.
 
     If the number of brokers is unchanged, each old broker maps to one new broker, which preserves the spread over
-    racks. Otherwise the partitions are assigned round robin. `turn` numbers the partitions for that: 0, 1, 2 and so on.
+    racks. Otherwise the partitions are assigned round robin. `turn` is this partition's position in the round robin: 0,
+    1, 2 and so on.
     """
     if len(old_brokers) == len(brokers) and set(replicas) <= set(old_brokers):
         gone = [each for each in old_brokers if each not in brokers]
@@ -200,9 +207,11 @@ def _configs(image: MetadataImage, plan: RestorePlan, topics: Collection[str]) -
 
 
 def _without_retention(values: Mapping[str, str]) -> dict[str, str]:
-    """Returns a topic's settings with retention turned off, so that a read-only copy keeps all its records.
+    """Returns a topic's settings with retention turned off, so that a cluster that is restored as a read-only copy
+    keeps all its records.
 
-    These settings also keep Apache Kafka from changing the tiered segments that the copy shares with the original.
+    These settings also keep Apache Kafka from changing the tiered segments that the copy shares with the original
+    cluster.
     """
     kept = {name: value for name, value in values.items() if not name.startswith("local.retention.")}
     if _is_tiered(values):

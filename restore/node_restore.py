@@ -1,4 +1,6 @@
-"""Restores one node: downloads the partitions that it will lead, builds their logs, and formats its directories."""
+"""Restores one node: downloads the partitions that the node will lead, builds their logs, and formats the node's
+directories.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +34,9 @@ from storage.range_checksums import RangeChecksum, checksum_range
 from storage.rewrite import bring_to_disk
 
 SYNC_BYTES: Final = 1 << 30
-"""How many bytes are downloaded between syncs, which is about the most that an interrupted download repeats."""
+"""How many bytes a restore downloads between two syncs. After an interruption, at most about this many bytes are
+downloaded again.
+"""
 
 
 class _Destination(NamedTuple):
@@ -42,7 +46,9 @@ class _Destination(NamedTuple):
     trim_offset: int | None
     name: TopicPartition
     start_offset: int
-    """The first offset that the log takes from the backup's ranges."""
+    """The first offset that the restored log takes from the backup. Damage below this offset does not count as a
+    loss.
+    """
 
 
 class _Log(NamedTuple):
@@ -89,8 +95,8 @@ class NodeRestore:
         self._may_repeat_writes = False
         """Whether this download has resumed an interrupted attempt, and has not synced its files yet.
 
-        It may then be rewriting data whose sync failed in the interrupted attempt. After a failed sync, a plain second
-        sync is not enough to make the data durable.
+        The download may then be rewriting data whose sync failed in the interrupted attempt. After a failed sync, a
+        plain second sync is not enough to make the data durable.
         """
         self._logs = _spread(list(self._led_logs(image)), node.config.log_dirs)
         self._reads = list(plan_reads(self._destinations()))
@@ -135,9 +141,10 @@ class NodeRestore:
                     position += each.size
 
     def claim_directories(self, locks: ExitStack, interrupted: Progress | None) -> None:
-        """Locks the directories.
+        """Locks the node's directories for the restore.
 
-        Then checks that they have enough space, and have not changed since they were inspected.
+        Then checks that they have enough space, and that no other restore has written to them since `interrupted` was
+        read.
         """
         self.node.lock(locks)
         if self.node.read_progress() != interrupted:
@@ -147,7 +154,12 @@ class NodeRestore:
                 self.node.check_space(path, sum(log.size for log in self._logs if log.log_dir == path))
 
     def begin(self, interrupted: Progress | None, attempt: str) -> None:
-        """Continues the interrupted restore, or removes its files if it had another plan or layout."""
+        """Prepares the node's directories for the download.
+
+        An interrupted restore is continued if it had the same plan, and put the same bytes into the same files.
+        Otherwise its files are removed. They are also removed if the interrupted restore has skipped damage, but this
+        one must not.
+        """
         digest = hashlib.sha256(repr([log.directory for log in self._logs]).encode())
         for read in self._reads:
             digest.update(repr(read).encode())
@@ -220,8 +232,10 @@ class NodeRestore:
                 unsynced, unsynced_bytes = {}, 0
 
     def _write(self, content: RangeContent, destination: _Destination) -> Buffer:
-        """Writes a range's intact batches to their place in the downloaded file, reports its damage, and returns the
-        bytes written.
+        """Writes the intact batches of a backed-up range to their place in the local file, and returns the bytes
+        written.
+
+        Any damage in the range is reported to `losses`.
         """
         for damage in content.damage:
             self.losses.report(destination.name, damage, destination.start_offset)

@@ -1,4 +1,7 @@
-"""Compares a restored node's own settings with those in the backup. `barnabas restore` writes no server.properties."""
+"""Compares a restored node's own settings with the original nodes' settings in the backup.
+
+The two can differ, because `barnabas restore` writes no server.properties.
+"""
 
 from __future__ import annotations
 
@@ -17,9 +20,12 @@ class LackingSettings(NamedTuple):
     Each key maps to the value that would make the node as safe.
     """
     for_start: dict[str, str]
-    """The entries of `safer` whose keys the user has not set in this node's configuration."""
+    """The safer retention and durability values (`safer`), but only for the keys that the user has not set in this
+    node's configuration.
+    """
     others: list[str]
-    """The original cluster's other settings that this node lacks, each as KEY=VALUE.
+    """The original cluster's settings that this node lacks, apart from the retention and durability settings in
+    `safer`. Each is given as KEY=VALUE.
 
     For a secret, only KEY is given.
     """

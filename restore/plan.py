@@ -1,7 +1,9 @@
-"""The decisions of a restore that all its nodes must share.
+"""The restore plan: the decisions that all nodes of a restored cluster must share, such as the backup point and the new
+epochs.
 
 Clients may outlive the cluster, and remember leader epochs, producer ids and schema ids from after the backup point.
-The restored cluster continues far above the highest ones in the backup, so that none is assigned twice.
+The restored cluster starts its epochs and ids far above the highest ones in the backup, so that no value is assigned
+twice.
 """
 
 from __future__ import annotations
@@ -22,13 +24,13 @@ SCHEMA_ID_GAP: Final = 10_000
 
 class Mode(Enum):
     REPLACE = "replace"
-    """The restored cluster takes the place of the original, and continues its backup."""
+    """The restored cluster takes the place of the original, and goes on writing to the same backup."""
     FORK = "fork"
     READ_ONLY = "read-only"
 
 
 class PreparedCommit(msgspec.Struct, frozen=True):
-    """A transaction whose commit was decided, but whose markers may be missing."""
+    """A transaction whose commit was decided, but whose commit markers may be missing from the backup."""
 
     producer_id: int
     producer_epoch: int
@@ -55,7 +57,9 @@ class RestorePlan(msgspec.Struct, frozen=True, kw_only=True):
     metadata_offset: int
     raft_epoch: int
     stale: tuple[tuple[Uuid, int], ...] = ()
-    """The partitions whose data is older than the rest, because the restored point is incomplete."""
+    """The partitions whose data is older than that of the other partitions, because the restored backup point is
+    incomplete.
+    """
     commits: tuple[PreparedCommit, ...] = ()
     highest_schema_ids: dict[str, dict[str, int]] = {}
     """The highest schema id that counts as used, by registry topic and schema context.
@@ -63,7 +67,7 @@ class RestorePlan(msgspec.Struct, frozen=True, kw_only=True):
     The restored registry assigns only higher ids.
     """
     topics: tuple[str, ...] = ()
-    """The names and patterns that select the topics of a partial copy."""
+    """The names and patterns from `--topics`, if only some topics are restored. Empty if all topics are restored."""
     resets_sequences: bool = False
     """Whether the restore removes idempotent producers from the logs' producer state.
 
@@ -76,7 +80,9 @@ class RestorePlan(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def broker_epoch(self) -> int:
-        """The epoch in which all brokers appear to have stopped cleanly."""
+        """The broker epoch that the restore gives to all brokers. Their directories look as if the brokers had stopped
+        cleanly in this epoch.
+        """
         return self.metadata_offset - 1
 
     def directory_id(self, node_id: int, number: int) -> Uuid:

@@ -7,11 +7,11 @@ next backup point. That point contains the plan, and begins a new *generation*: 
 then on, the original cluster cannot write to the backup. The other nodes of the restored cluster read the plan from
 that point.
 
-Each node records the end of its restore in `restores/GENERATION/NODE`. So a plan is used once per node, and a second
-restore gets higher epochs and ids even if the first restored cluster has never written a point.
+Each node records that its restore is complete in the backup's object `restores/GENERATION/NODE`. So a plan is used once
+per node, and a second restore gets higher epochs and ids even if the first restored cluster has never written a point.
 
-A restore that makes a copy of the cluster writes nothing to the backup. Its plan is derived from the point, so all its
-nodes compute the same plan.
+A restore that makes a copy of the cluster writes nothing to the backup. Its plan is derived from the point, so all
+nodes of the copy compute the same plan.
 
 `--topics` also selects `_schemas`, and `__remote_log_metadata` if a selected topic is tiered. Group offsets are
 restored only if the option names `__consumer_offsets`. `--at` skips unreadable points, unless one of them might be the
@@ -59,10 +59,12 @@ class RestoreOptions(NamedTuple):
     at_text: str = ""
     """The `--at` argument as it was typed.
 
-    It is kept because a relative time, such as an hour ago, gives a different `at_ms` in each run.
+    The text is kept because a relative time, such as an hour ago, gives a different `at_ms` in each run.
     """
     point: int | None = None
-    """The number of the backup point to restore. An incomplete point can only be selected this way."""
+    """The number of the backup point to restore. This is the only way to select an incomplete point, in which some
+    partitions have older data than the rest.
+    """
     brokers: Sequence[int] | None = None
     force: bool = False
     fork_url: str = ""
@@ -75,7 +77,7 @@ class RestoreOptions(NamedTuple):
     skips_damage: bool = False
     """Whether to skip damaged records instead of failing.
 
-    Each node decides this for itself, so it is not part of the plan.
+    Each node decides this for itself, so this option is not part of the restore plan that all nodes share.
     """
     is_automatic: bool = False
     """Whether `barnabas serve` started the restore automatically."""
@@ -96,7 +98,10 @@ class Planner:
         *,
         latest: PointHeader | None = None,
     ) -> None:
-        """`configs` has the configuration of each node that this command restores."""
+        """Finds the newest backup point, and reads the plan of any earlier restore from the backup.
+
+        `configs` has the configuration of each node that this command restores.
+        """
         self._store = store
         self._configs = configs
         self._options = options
@@ -108,7 +113,9 @@ class Planner:
         self._latest = latest
         self._opened_numbers: list[int] = []
         self.losses = Losses(skips_damage=options.skips_damage)
-        """The damage found in the records that planning reads: transaction states and schemas."""
+        """The offsets found damaged while the restore plan was made. Planning reads the records of transaction states
+        and schemas.
+        """
         try:
             self._current_plan = current_plan(self._chain, latest)
         except BackupFormatError as error:
@@ -146,11 +153,12 @@ class Planner:
         return *self._new_plan(random.uuid(), now_ms), True
 
     def _source_of(self, plan: RestorePlan) -> int | None:
-        """Returns the number of the backup point from which to read the plan's records, or None if no such point is
-        left.
+        """Returns the number of the backup point that has the records to restore for `plan`, or None if no such point
+        is left.
 
         Normally this is `plan.point`. But the nodes that were restored first may already be running, and may have
-        deleted that point as expired. The result is then the copy of the point that the restore appended to the backup.
+        deleted that point as expired. The result is then the number of a copy of that point, which the restore appended
+        to the backup when it began.
 
         That copy cannot expire while any partition still waits for a node to be restored. Until then the cluster cannot
         write a newer complete point.
@@ -166,10 +174,10 @@ class Planner:
         return None
 
     def _plan_to_continue(self, interrupted: RestorePlan | None) -> RestorePlan | None:
-        """Returns an existing plan that this restore should continue, or None if it needs a new plan.
+        """Returns an existing plan that this restore should continue, or None if a new plan is needed.
 
-        The plan may come from an interrupted attempt, or from the restore of other nodes. It must fit this command's
-        options.
+        The plan may come from an interrupted attempt, or from the restore of other nodes. The plan must fit this
+        command's options.
         """
         if self._options.mode is not Mode.REPLACE:
             return interrupted if interrupted is not None and self._fits(interrupted) else None
@@ -253,7 +261,11 @@ class Planner:
     def read_inputs(
         self, point: BackupPoint, losses: Losses
     ) -> tuple[tuple[PreparedCommit, ...], dict[str, dict[str, int]]]:
-        """Reads all records that a plan needs. Returns the transactions to commit, and the highest schema ids."""
+        """Reads the transaction states and schemas that are needed to make a restore plan.
+
+        Returns the transactions that the restore must commit, and the highest schema ids by registry topic and schema
+        context.
+        """
         commits = prepared_commits(point.records(TRANSACTION_STATE_TOPIC, losses), losses)
         return commits, self._highest_schema_ids(point, losses)
 
@@ -310,8 +322,11 @@ class Planner:
         return raised
 
     def take_over(self, plan: RestorePlan, state: BackupState) -> None:
-        """Makes the restored cluster the owner of the backup. It appends a copy of the restored point, which begins a
-        new generation and holds the plan."""
+        """Makes the restored cluster the owner of the backup.
+
+        This appends a copy of the restored backup point, together with the restore plan. The new point has a new
+        generation id, so the original cluster can no longer write to the backup.
+        """
         number = self._latest.number + 1
         dated = with_next_time(self._latest, plan.time_ms)
         header = PointHeader(
@@ -419,9 +434,11 @@ def find_point(chain: Chain, latest: PointHeader, number: int | None, at_ms: int
 
 
 def find_restorable_point(chain: Chain, latest: PointHeader, named: int | None, at_ms: int | None) -> int:
-    """Returns the number of the point chosen by number or time, by default the newest.
+    """Returns the number of the backup point to restore. The point is chosen by its number (`named`) or by time
+    (`at_ms`), and is the newest by default.
 
-    Raises RestoreError for an incomplete point, unless it was chosen by number.
+    In an incomplete point, some partitions have older data than the rest. Raises RestoreError for such a point, unless
+    it was chosen by number.
     """
     number = find_point(chain, latest, named, at_ms)
     header = chain.point(number).header

@@ -22,11 +22,13 @@ from storage.backup.state import BackupState, replay
 T = TypeVar("T")
 
 DECODED_BYTES_MAX: Final = 1 << 20
-"""The most encoded bytes to decode at a time. A single partition is always decoded whole, even if it is larger."""
+"""The most bytes of a backup point's partition entries to decode at a time. A single partition is always decoded whole,
+even if it is larger.
+"""
 
 
 class MapFunction(Protocol):
-    """A function like `map`, which may work a few items ahead on other threads."""
+    """A function like `map`, but it may compute the next few results in advance, on other threads."""
 
     def __call__(self, function: Callable[[Any], T], items: Iterable[Any], /) -> Iterator[T]: ...
 
@@ -43,7 +45,7 @@ class _Key(msgspec.Struct, gc=False):
 class EncodedPoint:
     """A backup point whose partitions are decoded only on demand.
 
-    Reading it raises BackupFormatError and StoreError.
+    Its methods raise BackupFormatError and StoreError.
     """
 
     def __init__(self, chain: Chain, number: int) -> None:
@@ -64,13 +66,17 @@ class EncodedPoint:
         return (self._decode(self.encoded[key], PartitionBackup) for key in keys if key in self.encoded)
 
     def decoded(self, keys: Iterable[PartitionKey], *, with_sizes: bool) -> Point:
-        """Returns the point with only these partitions."""
+        """Returns the backup point in decoded form, with only the partitions in `keys`.
+
+        The sizes of the data objects are included only if `with_sizes` is set.
+        """
         sizes = self.object_sizes if with_sizes else {}
         return Point(**{**asdict(self._point), "partitions": tuple(self.partitions(keys)), "object_sizes": sizes})
 
 
 class PointRun:
-    """A full backup point and the incremental points after it, which together give the state at the last one.
+    """A full backup point and the incremental points after it, which together give the backup's state at the last of
+    these points.
 
     Its methods raise BackupFormatError if the points do not fit together.
     """
@@ -92,7 +98,7 @@ class PointRun:
         return replay(point.decoded(point.encoded, with_sizes=True) for point in self.points)
 
     def partitions(self, keys: Iterable[PartitionKey]) -> Iterator[PartitionBackup]:
-        """Yields the state of each given partition at the last point, in the order of `keys`."""
+        """Yields the state of each given partition at the last of these backup points, in the order of `keys`."""
         for some in self._groups(keys):
             found = replay(point.decoded(some, with_sizes=False) for point in self.points).partitions
             for key in some:

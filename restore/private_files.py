@@ -1,4 +1,6 @@
-"""The file system implementation through which a restore writes, which keeps new folders private."""
+"""The file system implementation through which a restore writes. It keeps other users out of the folders that it
+creates.
+"""
 
 from __future__ import annotations
 

@@ -21,7 +21,8 @@ _BLOCKS_KEPT: Final = 2
 class RemoteSegmentReader:
     """Reads a remote segment by position, downloading ahead of sequential reads.
 
-    A block that is missing or cannot be decoded reads as zeros, and sets `problem`. Raises StoreError.
+    A block that is missing or cannot be decoded reads as zeros, and sets `problem`. Reads raise StoreError if the store
+    itself fails.
     """
 
     def __init__(

@@ -1,6 +1,6 @@
 """Restores one or more nodes of a cluster from a backup.
 
-1. Check that the directories are empty, or are those of an interrupted restore (directories.py).
+1. Check that the directories are empty, or hold only the files of an interrupted restore (directories.py).
 2. Find the plan that other nodes or an earlier attempt have made, or make one (planning.py).
 3. Check that the nodes can be restored. Only then take over the backup.
 4. Download the segments, and build the logs (node_restore.py, logs.py).
@@ -41,9 +41,10 @@ from storage.remote.object_store import ObjectStore
 from storage.remote.opening import open_store
 
 ShowProgress: TypeAlias = Callable[[str, int], AbstractContextManager[Callable[[int], None]]]
-"""A factory for the progress display of one step, given the step's name and size in bytes.
+"""A function that opens the progress display for one step of a restore, given the step's name and size in bytes.
 
-The context yields a function that takes the bytes done since its last call.
+It returns a context manager, which yields a callback. Call the callback with the number of bytes done since the
+previous call.
 """
 
 
@@ -55,7 +56,9 @@ class RestoreResult(NamedTuple):
     """The header of the restored backup point."""
     losses: Sequence[Loss] = ()
     retention_risk: str | None = None
-    """A warning, if the node may delete records that the original has kept."""
+    """A warning that the restored node's retention may delete records that the original cluster would have kept. None
+    if there is no such risk.
+    """
     has_acls: bool = False
 
 
@@ -76,12 +79,12 @@ def restore(
     map_function: MapFunction = map,
     show_progress: ShowProgress = no_progress,
 ) -> RestoreResult:
-    """Restores the nodes from the backup in `store`. Raises RestoreError. After an error or a crash, the same call
-    continues the restore.
+    """Restores the nodes from the backup in `store`. Raises RestoreError. After an error or a crash, repeating the same
+    call continues the restore.
 
-    `fork_store` is given for a fork, which is an independent copy of the cluster. It is the store to which the fork
-    will write its own backup. If `is_encrypted` is set, an encrypted id is written to that store. This keeps a fork
-    that starts without the secret from uploading its records unencrypted.
+    `fork_store` is given for a fork, which is an independent copy of the cluster. The fork will write its own backup to
+    `fork_store`. If `is_encrypted` is set, the restore writes an encrypted backup id there. Then, if the fork is
+    started without the encryption secret, it cannot upload its records unencrypted.
     """
     directories = [NodeDirectories(config, files) for config, files in nodes]
     planner = None
@@ -131,8 +134,8 @@ def restore(
 def _check_unused(fork_store: ObjectStore, plan: RestorePlan, nodes_count: int) -> None:
     """Raises RestoreError if `fork_store` already holds a backup.
 
-    A fork is an independent copy of the cluster, and needs an empty location for its own backup. The fork's own backup
-    is allowed there, because some of its nodes may have been restored and started earlier.
+    A fork is an independent copy of the cluster, and needs an empty location for its own backup. A backup that this
+    same fork has written is no error, because some of the fork's nodes may have been restored and started earlier.
     """
     latest = Chain(fork_store).latest()
     if latest is not None and (latest.generation != plan.generation or len(plan.brokers) <= nodes_count):

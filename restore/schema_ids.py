@@ -1,4 +1,4 @@
-"""Keeps the schema registry from assigning an id twice.
+"""Keeps a restored schema registry from assigning an id that the original cluster may have used after the backup point.
 
 Serializers cache ids. If the id of a lost schema were assigned to another schema, records would be decoded with the
 wrong schema.
@@ -19,8 +19,8 @@ def raised_ids(records: Iterable[Record], earlier: Mapping[str, int]) -> dict[st
     """Returns the schema id above which the restored registry may assign new ids, for each schema context.
 
     This is the highest known id plus SCHEMA_ID_GAP. Known ids come from `records`, which are the records of the
-    registry's topic in any order. They also come from `earlier`, this function's result in the previous restore,
-    because the records written by that restore may not have reached the backup.
+    registry's topic in any order. Known ids also come from `earlier`, which is this function's result in the previous
+    restore. `earlier` is needed because the records written by that restore may not have reached the backup.
     """
     state = State(Config())
     for record in records:

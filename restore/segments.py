@@ -1,8 +1,8 @@
 """Turns the downloaded files of a partition into segments. Every step can be repeated after a crash.
 
 The download divides a log into files by size alone. Retention deletes only whole segments, so a file that spans more
-than `segment.ms` is split again here, at the points where a broker would have rolled it. Each range of lost offsets
-becomes a segment with one empty batch, so that consumers and followers can move past the gap.
+than `segment.ms` is split again here, at the offsets where a broker would have rolled a new segment. Each range of lost
+offsets becomes a segment with one empty batch, so that consumers and followers can move past the gap.
 """
 
 from __future__ import annotations
@@ -29,7 +29,9 @@ the original log had, since compaction merges small segments.
 
 
 class Hole(NamedTuple):
-    """Bytes of a downloaded file that were reserved for batches which turned out to be damaged."""
+    """A byte range of a downloaded file that holds no batches, because the batches planned for it turned out to be
+    damaged in the backup.
+    """
 
     position: int
     size: int
@@ -60,7 +62,8 @@ def write_segments(
 ) -> None:
     """Divides a partition's downloaded files into segments, and removes the other files of an earlier attempt.
 
-    `holes` is keyed by path. Raises ApiError for a damaged file.
+    `holes` maps the path of each downloaded file to the byte ranges that were left empty because of damage. Raises
+    ApiError for a damaged file.
     """
     span_ms = UNLIMITED
     if config.deletes_old_segments:

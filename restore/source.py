@@ -1,4 +1,6 @@
-"""Reads one backup point: its metadata, its partitions, and their bytes. `verify` reads with the same code."""
+"""Reads one backup point: its metadata, its partitions, and the partitions' batches. Restoring and verifying a backup
+both use this code.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +36,11 @@ class BackupPoint:
     def __init__(
         self, store: ObjectStore, number: int, map_function: MapFunction = map, run: PointRun | None = None
     ) -> None:
-        """Opens the point with this number. Pass `run` if the points up to it have been read already."""
+        """Opens the backup point `number`.
+
+        This needs the last full point at or before `number`, and the incremental points in between. If the caller has
+        already read these points, it passes them as `run`.
+        """
         self._store = store
         self.map = map_function
         chain = Chain(store)
@@ -54,7 +60,10 @@ class BackupPoint:
         return zip(wanted, self.run.partitions((each.topic_id, each.partition) for each in wanted), strict=True)
 
     def read(self, reads: Iterable[Read[T]]) -> Iterator[list[tuple[RangeContent, T]]]:
-        """Yields for each read the checked content of its ranges, with their destinations."""
+        """Runs read requests against the object store, and yields one list for each request.
+
+        The list has the checked content and the destination of each backed-up range of batches that the request covers.
+        """
         return self.map(partial(read_ranges, self._store), reads)
 
     def records(self, topic: str, losses: Losses) -> Iterator[tuple[int, Record]]:
@@ -80,7 +89,8 @@ def report_gaps(name: TopicIdPartition, backup: PartitionBackup, losses: Losses)
 
 
 def read_ranges(store: ObjectStore, read: Read[T]) -> list[tuple[RangeContent, T]]:
-    """Runs one read request, and returns the checked content of each range with its destination.
+    """Runs one read request against the object store. Returns the checked content and the destination of each backed-up
+    range of batches that the request covers.
 
     Damage is part of the result; StoreError is raised only if the store itself fails.
     """

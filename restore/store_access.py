@@ -1,4 +1,4 @@
-"""Gives commands concurrent requests and retries for an object store. The simulator uses neither."""
+"""Adds concurrency and retries to the object store requests of command-line tools. The simulator uses neither."""
 
 from __future__ import annotations
 
@@ -27,7 +27,10 @@ _M_MMAP_THRESHOLD: Final = -3
 
 
 def concurrent_map(function: Callable[[Any], T], items: Iterable[Any], /) -> Iterator[T]:
-    """Like `map`, but works a few items ahead on threads. So memory is bounded however many items there are."""
+    """Like `map`, but computes the next few results in advance, on threads.
+
+    Only a few items are in progress at a time, so memory use does not grow with the number of items.
+    """
     pending: deque[Future[T]] = deque()
     executor = ThreadPoolExecutor(CONCURRENT_REQUESTS, "restore")
     try:
@@ -42,7 +45,7 @@ def concurrent_map(function: Callable[[Any], T], items: Iterable[Any], /) -> Ite
 
 
 def release_large_buffers_at_once() -> None:
-    """Tells glibc to return large freed buffers to the system at once.
+    """Tells glibc to return large freed buffers to the operating system immediately.
 
     Otherwise each thread keeps its freed buffers, which doubles the memory use of a long download. The setting lasts
     until the process exits, so a node must not call this.
@@ -60,9 +63,9 @@ def open_retrying_backup(location: StoreLocation, secret: BackupSecret | None) -
 
 
 class RetryingStore:
-    """Wraps an object store, and retries reads, creates and copies after transient errors.
+    """Wraps an object store, and retries read, create and copy requests after transient errors.
 
-    A retried `create` may find that the object exists, because its earlier attempt has succeeded.
+    A retried `create` may find that the object exists, because an earlier attempt of the same call has succeeded.
     """
 
     def __init__(self, store: ObjectStore, sleep: Callable[[float], None] = time.sleep) -> None:

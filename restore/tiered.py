@@ -3,7 +3,8 @@
 The backup contains only the records that follow the tiered part. The restored cluster keeps reading the earlier records
 from the original cluster's remote segments. The restore takes only the leader epochs and the producer state from the
 last remote segment. A fork (an independent copy of the cluster) is different, because it must not depend on objects
-that the original will delete. It downloads the remote segments, and its topics are no longer tiered.
+that the original will delete. Restoring a fork downloads the remote segments, and the fork's topics are no longer
+tiered.
 
 A cluster deletes a remote segment only after the last backup point that needs the segment has expired. Three events
 suspend all such deletion: restoring an earlier point, undoing a restore, and the clock going back by over a minute.
@@ -53,7 +54,8 @@ _WRITE_BYTES: Final = 1 << 20
 
 
 class TieredAccess(NamedTuple):
-    """The configuration, file system and function with which to open the original cluster's tiered storage.
+    """What a restore needs to open the original cluster's tiered storage: a node's configuration, a file system, and a
+    function that opens an object store.
 
     They are used only if the backup point refers to remote segments.
     """
@@ -71,7 +73,7 @@ class RemoteRange(NamedTuple):
 
 class TieredPart(NamedTuple):
     end_offset: int
-    """The offset at which the tiered part ends, and the backup's own records take over."""
+    """The offset at which the log's records in tiered storage end. The records from here on come from the backup."""
     seed_files: dict[str, bytes]
     """The contents of the producer snapshot and the leader epoch checkpoint, by file name.
 
@@ -81,7 +83,9 @@ class TieredPart(NamedTuple):
     open_transactions: dict[int, int]
     """The first offset of each transaction that is open at the end of the tiered part, by producer id."""
     log_start_offset: int = 0
-    """The new log start offset if the earlier offsets are lost, and otherwise 0."""
+    """The restored log's start offset, if the first records in tiered storage are lost so that the log must start
+    later. Otherwise 0.
+    """
 
     @property
     def download_size(self) -> int:
@@ -146,8 +150,8 @@ class TieredSource:
     def part_of(self, name: TopicIdPartition, backup: PartitionBackup, losses: Losses) -> TieredPart | None:
         """Returns the part of a partition's log that is in tiered storage, or None if the backup has the whole log.
 
-        If the newest remote segments are missing or damaged, the part ends before them, and their offsets are reported
-        to `losses`.
+        If the newest remote segments are missing or damaged, the returned part ends before those segments, and their
+        offsets are reported to `losses`.
         """
         start_offset = backup.log_start_offset
         if backup.tiered_end_offset <= start_offset:
@@ -194,7 +198,9 @@ class TieredSource:
         return TieredPart(end_offset, seed_files, [], open_transactions), lineage
 
     def batches(self, wanted: RemoteRange, losses: Losses) -> Iterator[RecordBatch]:
-        """Yields the intact batches of the range."""
+        """Yields the intact batches in an offset range of a remote segment. Damaged offsets are reported to
+        `losses`.
+        """
         (store, key_pairs), segment = self._access, wanted.segment
         name = TopicPartition(segment.topic, segment.partition)
         try:

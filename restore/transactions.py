@@ -1,8 +1,8 @@
 """Ends the transactions that were open at the backup point.
 
-A transaction in PREPARE_COMMIT is committed: all its records were acknowledged before that decision, so the point has
-them. Every other one is aborted. Then all transactional ids are removed. Otherwise a surviving producer could commit a
-transaction of which only the first part was restored.
+A transaction in PREPARE_COMMIT is committed: all its records were acknowledged before that decision, so the backup
+point has them. Every other open transaction is aborted. Then all transactional ids are removed. Otherwise a producer
+that has outlived the original cluster could commit a transaction of which only the first part was restored.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ class Marker(NamedTuple):
 def latest_values(records: Iterable[Record]) -> dict[bytes, bytes]:
     """Returns the latest value of each key, leaving out deleted keys.
 
-    The records may come in any order, and from several partitions if these share no key.
+    The records may come in any order, and from several partitions, provided that no key occurs in two partitions.
     """
     latest: dict[bytes, tuple[int, bytes | None]] = {}
     for record in records:
@@ -40,8 +40,11 @@ def latest_values(records: Iterable[Record]) -> dict[bytes, bytes]:
 
 
 def prepared_commits(records: Iterable[tuple[int, Record]], losses: Losses) -> tuple[PreparedCommit, ...]:
-    """Finds the transactions to commit in the records of `__transaction_state`, which come with their partitions.
-    Raises DecodeError."""
+    """Returns the transactions that a restore must commit, because their last state is PREPARE_COMMIT.
+
+    `records` has (partition, record) for each record of `__transaction_state`. Raises DecodeError for an invalid
+    record.
+    """
     latest: dict[bytes, tuple[int, Record]] = {}
     for partition, record in records:
         if record.key is not None and (record.key not in latest or record.offset > latest[record.key][1].offset):

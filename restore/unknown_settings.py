@@ -1,4 +1,4 @@
-"""Warns if a restored node's retention might delete records that the original cluster would have kept. Pure."""
+"""Warns if a restored node's retention might delete records that the original cluster would have kept."""
 
 from __future__ import annotations
 
@@ -11,7 +11,8 @@ from config.retention_hold import FOREVER, RETENTION_MS
 
 
 def describe_retention_risk(image: MetadataImage, config: NodeConfig) -> str | None:
-    """Returns a warning that this node's default retention may delete restored records, or None if it deletes nothing.
+    """Returns a warning that this node's default retention may delete restored records, or None if there is no such
+    risk.
 
     This is for backup points that lack the original nodes' settings.
     """

@@ -1,9 +1,9 @@
 """Checks a backup without writing anything.
 
 Every retained backup point must be consistent with the previous one, and the objects that it names must exist and have
-the recorded sizes. Then one point, or all, are read with the same code as in a restore. This covers the inputs of the
-restore plan, the backed-up records, and the remote segments. Only one full point and the points that build on it are in
-memory at a time.
+the recorded sizes. Then one point, or every point, is read with the same code as in a restore. This covers the inputs
+of the restore plan, the backed-up records, and the remote segments. Only one full point and the points that build on it
+are in memory at a time.
 
 A point that expires during the run is not reported as damage. If the newest point expires, `verify` begins again, at
 most twice. Planning the reads of 720 simulated points with 385,000 ranges took 215 MB.
@@ -56,7 +56,8 @@ def verify(
     map_function: MapFunction = map,
     show_progress: ShowProgress = no_progress,
 ) -> Verification:
-    """Checks a backup's points and objects, and reads the records of point `number`, or of all points if that is None.
+    """Checks a backup's points and objects, and reads the records of the backup point `number`. If `number` is None,
+    the records of all points are read.
 
     Raises StoreError or PointExpiredError.
     """
@@ -79,7 +80,9 @@ class _Verifier:
         self._oldest = self._latest.oldest
         self._problems: dict[str, None] = {}
         self._objects: dict[str, bool] = {}
-        """For each object that a point has named so far, whether it exists with the expected size."""
+        """Whether each object exists in the store with the expected size, by object key. An object is added when a
+        checked backup point first refers to it.
+        """
         self._read_ranges: dict[str, bytearray] = {}
         """The positions and checksums of the byte ranges that have been verified, by object name.
 
@@ -193,8 +196,8 @@ class _Verifier:
     # Records.
 
     def _check_as_restore(self, run: PointRun, *, with_plan: bool) -> None:
-        """Reads what a restore would need in addition to the backed-up batches: the records from which it makes its
-        plan, and the segments in tiered storage.
+        """Reads what a restore would need in addition to the backed-up batches: the records from which the restore plan
+        is made, and the segments in tiered storage.
         """
         point, losses = BackupPoint(self._store, run.header.number, self._map, run), Losses(skips_damage=True)
         try:
@@ -217,7 +220,7 @@ class _Verifier:
         """Yields read requests for the partitions' backed-up byte ranges, skipping the ranges that are already
         verified.
 
-        To limit memory, it handles one group of objects at a time, and calls `partitions` again for each group.
+        To limit memory, this handles one group of data objects at a time, and calls `partitions` again for each group.
         """
         before, after = self._read_ranges, dict[str, bytearray]()
         counts: Counter[str] = Counter()

@@ -56,7 +56,7 @@ class BatchRun(NamedTuple):
     """The file position of the last batch that has an offset index entry.
 
     This field, `segment_max_timestamp` and `offset_of_max_timestamp` describe the whole segment, including the batches
-    of this run.
+    that were just scanned.
     """
     segment_max_timestamp: int
     offset_of_max_timestamp: int
@@ -73,11 +73,13 @@ class BatchRun(NamedTuple):
         times.extend(*self.time_entries)
 
     def producer_batches(self, data: memoryview) -> list[RecordBatch]:
-        """Returns the batches that affect the producer state. `data` is what was scanned."""
+        """Returns the batches that affect the producer state. `data` must be the buffer that was passed to
+        `scan_run`.
+        """
         return [RecordBatch(data[at : _end_of_batch(data, at)], at) for at in array("i", self.producer_positions)]
 
     def has_all_whole_batches(self, data: memoryview) -> bool:
-        """Whether the run covers every complete batch in `data`.
+        """Whether the scan has accepted every complete batch in `data`.
 
         A partial batch may remain, as at the end of a fetch response.
         """

@@ -75,7 +75,7 @@ def find_batch(file: File, position: int, end: int, offset: int, wait: bool, nam
 
 
 def end_of_batches(file: File, position: int, end: int, next_offset: int) -> tuple[int, int]:
-    """Follows the headers from the batch at `position` up to `end`.
+    """Finds the end of the complete batches in a segment file, by reading batch headers from `position` up to `end`.
 
     Returns the offset after the last complete batch, and the file position where that batch ends. Without any complete
     batch, it returns `next_offset` and `position`.
@@ -102,9 +102,9 @@ def end_of_first_record(file: File, position: int, end: int, offset: int, wait: 
     """Returns the file position after the first batch that is sure to contain a record at or after `offset`.
 
     The search covers the file positions from `position` to `end`, and returns None if it finds no such batch. It skips
-    transaction markers, but only within the first `_SEARCH_BYTES`. After that it stops at a marker too, so that a long
-    run of markers in a compacted log cannot make it slow. If `wait` is False, raises BlockingIOError instead of waiting
-    for the disk.
+    transaction markers, but only within the first `_SEARCH_BYTES`. Beyond those bytes, a marker counts as a record.
+    Otherwise a long run of markers in a compacted log would make the search slow. If `wait` is False, raises
+    BlockingIOError instead of waiting for the disk.
     """
     markers_end = position + _SEARCH_BYTES
     while end - position >= HEADER_BYTES:

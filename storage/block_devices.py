@@ -10,7 +10,9 @@ _ROOT: Final = Path("/")
 
 
 def is_same_disk(first: str | Path, second: str | Path) -> bool:
-    """Whether two folders are known to be on the same disk. Outside Linux, only a shared file system is detected."""
+    """Whether two folders are known to be on the same disk. Outside Linux, this is True only if both are on the same
+    file system.
+    """
     try:
         return not find_disks(os.stat(first).st_dev, first).isdisjoint(find_disks(os.stat(second).st_dev, second))
     except OSError:  # A missing backup and an offline log directory have reports of their own.
@@ -18,7 +20,10 @@ def is_same_disk(first: str | Path, second: str | Path) -> bool:
 
 
 def find_disks(device: int, folder: str | Path, root: Path = _ROOT) -> set[str]:
-    """Returns identifiers of a folder's file system and of the disks under it. `root` contains sys, proc and dev."""
+    """Returns identifiers of a folder's file system, and of the disks that store this file system.
+
+    `device` is the folder's device number. `root` is the directory that contains /sys, /proc and /dev.
+    """
     number = f"{os.major(device)}:{os.minor(device)}"
     block = root / "sys/dev/block" / number
     if block.exists():
@@ -35,7 +40,8 @@ def find_disks(device: int, folder: str | Path, root: Path = _ROOT) -> set[str]:
 def _find_block_device(source: str, root: Path) -> Path:
     """Returns the sysfs folder of a mount's source device.
 
-    A service with PrivateDevices= has no links in /dev/mapper, so the name of such a device is looked up in /sys.
+    Names in /dev/mapper are looked up in /sys, because a systemd service with PrivateDevices= sees no links in
+    /dev/mapper.
     """
     devices = root / "sys/class/block"
     for file in devices.glob("*/dm/name"):
@@ -56,7 +62,7 @@ def _find_whole_disks(block: Path) -> set[str]:
 
 
 def _find_mount(folder: Path, root: Path) -> tuple[str, str]:
-    """Returns the source and the type of the folder's file system; empty if they are unknown."""
+    """Returns the source and the type of the folder's file system. Both strings are empty if they are unknown."""
     try:
         lines = (root / "proc/self/mounts").read_bytes().splitlines()
     except OSError:

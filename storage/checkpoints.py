@@ -171,7 +171,7 @@ def _decode_lines(data: bytes, fields: int) -> Iterable[list[str]]:
 
 
 def _lines(text: str) -> list[str]:
-    """Splits lines as Java does. Python recognizes more line terminators."""
+    """Splits lines as Java does. Python's `splitlines` would recognize more line terminators."""
     return [line.removesuffix("\n") for line in StringIO(text, newline=None)]
 
 

@@ -13,9 +13,9 @@ blocking work is returned as a job, which the caller runs on an executor and com
 that write a directory's checkpoints (CheckpointJob, LoadJob) must run in the order in which they were created, so each
 directory has its own queue (lane) in the executor.
 
-Recovery trusts the checkpoints, so a checkpoint on disk must never be ahead of its log. It is therefore rewritten
-before a log is truncated below the checkpointed offset (`checkpoint_before_truncation`), and before a log is created
-under the name of an earlier one (`begin_create`).
+Recovery trusts the checkpoints, so a checkpoint on disk must never be ahead of its log. A checkpoint is therefore
+rewritten before a log is truncated below the checkpointed offset (`checkpoint_before_truncation`), and before a log is
+created under the name of an earlier one (`begin_create`).
 
 A directory that fails goes offline with all its logs; the others continue. Kafka's counterpart: LogManager; KIP-112,
 KIP-858.
@@ -128,14 +128,17 @@ class LogDirectories:
         """
         self.stray_directories: list[str] = []
         self.leftover_files: list[str] = []
-        """Segments that were moved out of their logs; see damage/leftover_segments.py."""
+        """The paths of stale segment files that were moved out of their logs' folders.
+
+        Copying a folder twice can leave such files; see damage/leftover_segments.py.
+        """
         self.foreign_folders: dict[str, str] = {}
-        """Folders that are named like a partition but hold a user's files. Maps each path to the reason why it does not
-        look like a log.
+        """Folders that are named like a partition but hold a user's files. Maps each path to the reason why the folder
+        does not look like a log.
         """
         self.cordoned: frozenset[str] = frozenset()
-        """The paths of the cordoned directories (KIP-1066). A new log is placed in one only if no other directory is
-        available.
+        """The paths of the cordoned directories (KIP-1066). A new log is placed in a cordoned directory only if no
+        other directory is available.
         """
         self.are_strays_logs = False
         """Whether stray folders are named `...-stray-0` instead of `...-stray`. Kafka before 3.7 fails to start on the
@@ -144,13 +147,13 @@ class LogDirectories:
         self.corrupt: dict[TopicPartition, CorruptLogError] = {}
         """The partitions whose log could not be opened, with the error. Their log directories stay online."""
         self.damaged: list[TopicPartition] = []
-        """The partitions in whose logs loading found damaged or missing records. A partition is removed when its repair
-        begins.
+        """The partitions whose logs had damaged or missing records when they were loaded. A partition is removed when
+        its repair begins.
         """
         self.on_suspicion: Callable[[TopicPartition, int], None] | None = None
-        """A callback for a segment that may be damaged.
+        """Called when a segment is suspected of damage, with the partition and the segment's base offset.
 
-        It gets the partition and the segment's base offset, on any thread.
+        The call may come from any thread.
         """
         self._to_remove: list[Deletion] = []
         """The folders of deleted logs that are waiting to be removed from the disk."""
@@ -160,7 +163,7 @@ class LogDirectories:
     def open(self) -> None:
         """Creates, reads and locks the log directories.
 
-        Raises DirectoryError if another process has locked one, or if none is usable.
+        Raises DirectoryError if another process has locked a directory, or if no directory is usable.
         """
         for directory in self.directories.values():
             try:
@@ -186,7 +189,7 @@ class LogDirectories:
         self._remove_stale_marker(directory)
 
     def _remove_stale_marker(self, directory: LogDirectory) -> None:
-        """Removes the clean shutdown marker if the broker has run again since it was written.
+        """Removes the clean shutdown marker if the broker has run again since the marker was written.
 
         For example, someone copies a stopped node's directory, and later copies the running node's files into the same
         place. The marker from the first copy remains, and would make the logs open without recovery.
@@ -221,8 +224,10 @@ class LogDirectories:
         return verify_identity(found, cluster_id, node_id)
 
     def ensure_ids(self) -> None:
-        """Gives an id to each directory that has none, because it was formatted before KIP-858. Call `verify_identity`
-        first."""
+        """Assigns a directory id to each log directory that lacks one.
+
+        Directories that were formatted before KIP-858 have no id. Call `verify_identity` first.
+        """
         for directory in self.online:
             properties = directory.meta_properties
             if properties is None or properties.directory_id is not None:
@@ -310,8 +315,10 @@ class LogDirectories:
         return epochs.pop() if len(epochs) == 1 else None
 
     def begin_load(self, config_of: Callable[[str], LogConfig], now_ms: int) -> list[LoadJob]:
-        """Returns jobs that open the logs; they may run in any order. This reads the small files and lists the
-        directories."""
+        """Returns the jobs that open the logs at startup. The jobs may run in any order.
+
+        This method itself lists the log directories, and reads their checkpoints and other small files.
+        """
         jobs = []
         for directory in self.online:
             try:
@@ -370,7 +377,8 @@ class LogDirectories:
         return jobs
 
     def _load_manifest(self, directory: LogDirectory) -> None:
-        """Reads the directory's segment manifest, and drops the segments that were deleted on purpose.
+        """Reads the directory's saved list of segments (the manifest), and omits the segments that were deleted on
+        purpose.
 
         Call this before loading the logs. Loading removes the `.deleted` files, which show that a deletion was
         deliberate.
@@ -386,9 +394,10 @@ class LogDirectories:
             write_manifest(self._files, directory.path, epoch, directory.manifests)
 
     def set_broker_epoch(self, broker_epoch: int) -> None:
-        """Sets the broker epoch for the directories' manifests.
+        """Sets the broker epoch that is stored in each directory's saved list of segments (the manifest).
 
-        Before loading, pass the epoch of the last run: only a manifest of that epoch is trusted.
+        Before loading the logs, pass the broker epoch of the node's last run. Only a manifest with that epoch is
+        trusted.
         """
         for directory in self.directories.values():
             directory.changes += directory.broker_epoch != broker_epoch and bool(directory.manifests)
@@ -415,7 +424,8 @@ class LogDirectories:
     def find_resolved(self, paths: Iterable[str]) -> set[str]:
         """Returns the folders among `paths` that no longer exist or are empty, and so need not be reported any more.
 
-        `paths` are stray logs, and users' folders that are named like a partition. This blocks on the disk.
+        `paths` are folders that the node reports to the operator: stray logs, and users' folders that are named like a
+        partition. This blocks on the disk.
         """
         resolved = set()
         for path in paths:
@@ -442,7 +452,7 @@ class LogDirectories:
         """Registers the log that a finished `LoadJob` has opened, and returns it. Returns None if the log could not be
         opened, or if its directory has failed.
 
-        Raises DirectoryError where the node must not start: a partition has two logs, no descriptors are left, or the
+        Raises DirectoryError if the node must not start: a partition has two logs, no file descriptors are left, or the
         disk is full.
         """
         topic_partition, directory = job.name.topic_partition, job.directory
@@ -499,7 +509,9 @@ class LogDirectories:
             directory.is_loaded = True
 
     def find_leftover_files(self) -> None:
-        """Updates `leftover_files`. This blocks on the disk."""
+        """Lists the stale segment files that were moved out of logs' folders, and stores their paths in
+        `leftover_files`. This blocks on the disk.
+        """
         found: list[str] = []
         for directory in self.online:
             with suppress(OSError):  # The logs report the disk's trouble.
@@ -577,8 +589,8 @@ class LogDirectories:
     def delete(self, topic_partition: TopicPartition, now_ms: int, *, is_future: bool = False) -> LogDirectory | None:
         """Renames a log's folder for later removal by `take_deletions`, and returns the log directory that held it.
 
-        That directory's checkpoints still list the log. The caller must rewrite them, and can do so once for many
-        deleted logs. Returns None if there is no such log, and raises StorageError if the log may be in an offline
+        That directory's checkpoints still list the log. The caller must rewrite the checkpoints, and can do so once for
+        many deleted logs. Returns None if there is no such log, and raises StorageError if the log may be in an offline
         directory.
         """
         return self._set_aside(topic_partition, DirectoryKind.DELETE, now_ms, is_future)
@@ -588,7 +600,8 @@ class LogDirectories:
     ) -> LogDirectory | None:
         """Renames a log as stray, because its partition is not assigned to this broker.
 
-        Returns its log directory, as `delete` does.
+        Returns the log directory that held the log, or None if there is no such log. The caller must rewrite that
+        directory's checkpoints.
         """
         return self._set_aside(topic_partition, DirectoryKind.STRAY, now_ms, is_future)
 
@@ -649,7 +662,7 @@ class LogDirectories:
 
     def free_name(self, future: Log) -> None:
         """Frees the folder name `<topic>-<partition>` in the log directory of a future log (KIP-113). The future log is
-        renamed to that name when its move ends.
+        renamed to that name when the partition's move between log directories ends.
 
         Raises ForeignFolderError if a user's folder has that name.
         """
@@ -669,8 +682,8 @@ class LogDirectories:
         """Renames a partition's current log, so that its caught-up future log can take the name (KIP-113).
 
         The renamed log stays readable, but must not be appended to. Returns a job that syncs the rename. Afterwards
-        call `replace_with_future`, or `keep_current` to undo it. A crash at any point leaves exactly one complete log
-        for the partition.
+        call `replace_with_future`, or `keep_current` to undo the rename. A crash at any point leaves exactly one
+        complete log for the partition.
         """
         current, future = self.logs[topic_partition], self.future_logs[topic_partition]
         self.free_name(future)
@@ -720,10 +733,11 @@ class LogDirectories:
         return [self._checkpoint(directory) for directory in changed]
 
     def begin_copy(self, log: Log, now_ms: int) -> Callable[[], Log]:
-        """Returns a job that creates an empty log, which is to be filled and then replace `log`.
+        """Returns a job that creates an empty log, called the copy. The caller fills the copy, which then replaces
+        `log`.
 
         Call `adopt_copy` or `discard_copy` afterwards. Until then no checkpoint lists the copy, and a restart deletes
-        it.
+        the copy.
         """
         directory = self.of(log)
         path = directory.file(marked_name(log.topic_partition, DirectoryKind.DELETE, self._new_uuid()))
@@ -745,7 +759,8 @@ class LogDirectories:
         return create
 
     def adopt_copy(self, copy: Log) -> Callable[[], None]:
-        """Renames a log from `begin_copy` into the place of the original, which must be marked as stray first.
+        """Replaces a partition's log with the copy from `begin_copy`, by renaming the copy's folder. The original log
+        must be marked as stray first.
 
         Returns a job that syncs the rename.
         """
@@ -840,7 +855,7 @@ class LogDirectories:
         Returns None if the checkpointed values are already low enough.
 
         All logs of a directory share its checkpoint files, so another log may cause a write before the truncation
-        happens. The values are lowered in memory right away, so that write cannot bring the old values back.
+        happens. The values are lowered in memory right away, so even such a write cannot bring the old values back.
         """
         directory = self.of(log)
         point = log.truncation_point(offset)
@@ -879,8 +894,8 @@ class LogDirectories:
     def end_close(self, jobs: Iterable[CloseJob], broker_epoch: int) -> None:
         """Finishes a shutdown.
 
-        It writes the checkpoints, then the clean shutdown marker of each directory whose logs all closed without error,
-        and releases the locks.
+        This writes the checkpoints. Then it writes the clean shutdown marker in each directory whose logs have all
+        closed without error. Finally it releases the locks.
         """
         failed = {job.log.log_dir for job in jobs if job.failure is not None}
         self.note_all()
@@ -901,7 +916,7 @@ class LogDirectories:
         self.release_locks()
 
     def close(self, now_ms: int, broker_epoch: int = -1) -> None:
-        """Closes everything synchronously."""
+        """Closes all logs and log directories synchronously."""
         jobs = self.begin_close(now_ms)
         for job in jobs:
             job.run()

@@ -1,7 +1,7 @@
 """The jobs that LogDirectories hands to executors, and the state of one log directory.
 
-A job is created on the owner's thread with all its inputs, runs once on another thread, and is then handed back. See
-directory.py for ordering rules.
+A job is created with all its inputs on the thread that owns `LogDirectories`. The job runs once on another thread, and
+is then handed back. See directory.py for ordering rules.
 """
 
 from __future__ import annotations
@@ -61,20 +61,25 @@ class LogDirectory:
         self.recovery_points: dict[TopicPartition, int] = {}
         """The recovery point of each log, for the next checkpoint.
 
-        Only the owner's thread changes this; a job copies it when it runs.
+        Only the thread that owns `LogDirectories` changes this dictionary. A checkpoint job copies the dictionary when
+        the job runs.
         """
         self.log_start_offsets: dict[TopicPartition, int] = {}
         self.first_dirty_offsets: dict[TopicPartition, int] = {}
         self.manifests: dict[TopicPartition, LogManifest] = {}
         self.broker_epoch = NO_EPOCH
         self.changes = 0
-        """A counter that is incremented whenever the data for the checkpoints or the manifest changes."""
+        """A counter that is incremented whenever the data for the checkpoints or for the saved list of segments (the
+        manifest) changes.
+        """
         self.requested_changes = 0
-        """The value of `changes` when the latest checkpoint job was created."""
+        """The value of the counter `changes` when the latest checkpoint job was created."""
         self.written_changes = -1
-        """The value of `changes` that was last written to the checkpoints on disk."""
+        """The value that the counter `changes` had when the checkpoints on disk were last written."""
         self.written_first_dirty_offsets: dict[TopicPartition, int] = {}
-        """The contents of the cleaner checkpoint on disk. It rarely changes, so most writes can be skipped."""
+        """The contents of the cleaner checkpoint on disk. They rarely change, so most checkpoint jobs can skip this
+        file.
+        """
         self.written_manifest: tuple[int, dict[TopicPartition, LogManifest]] | None = None
         self.is_checkpoint_due = False
         """Whether a checkpoint failed on a full disk, so that the files on disk are out of date."""
@@ -133,7 +138,9 @@ class LogDirectory:
         self.gone[topic_partition] = self.gone_number
 
     def keep_missing(self, name: TopicPartition) -> None:
-        """Keeps a missing log in the checkpoints, so that the next start and fsck also report it as missing."""
+        """Keeps the checkpoint entries of a log that was not found at startup, so that the next start and fsck also
+        report the log as missing.
+        """
         end_offset, start_offset = self.missing[name]
         self._note(self.recovery_points, name, end_offset)
         self._note(self.log_start_offsets, name, start_offset)
@@ -143,7 +150,7 @@ class LogDirectory:
             self.log_is_gone(name)
 
     def forget_gone(self, up_to_number: int) -> None:
-        """Removes the entries with a sequence number up to `up_to_number` from `gone`.
+        """Forgets removed logs: drops the entries of `gone` whose sequence number is at most `up_to_number`.
 
         The thread that wrote a checkpoint calls this, once the files on disk no longer list those logs.
         """
@@ -177,8 +184,9 @@ def _manifest_of(log: Log, start_offset: int) -> LogManifest:
 
 
 class CheckpointJob:
-    """Writes one directory's recovery points, log start offsets and cleaner offsets, as of the time it runs. It does
-    nothing if they are unchanged."""
+    """Writes one directory's recovery points, log start offsets and cleaner offsets, with the values that they have
+    when the job runs. The job does nothing if no value has changed.
+    """
 
     def __init__(self, files: Files, directory: LogDirectory) -> None:
         self._files = files
@@ -241,7 +249,7 @@ def _write_offsets(files: Files, directory: LogDirectory, name: str, offsets: di
 class LoadJob:
     """A job that opens or creates one log.
 
-    `run` stores any failure instead of raising it, for `LogDirectories.loaded`.
+    `run` stores any failure instead of raising it. `LogDirectories.loaded` then handles the failure.
     """
 
     def __init__(
@@ -258,7 +266,9 @@ class LoadJob:
         checkpoint: CheckpointJob | None = None,
         is_old: bool = False,
     ) -> None:
-        """Creates the job. `is_old` means that the log already existed when its directory was loaded and synced."""
+        """Creates the job. `is_old` means that the log was found at startup, so its folder's entry in the log directory
+        is already synced.
+        """
         self.directory = directory
         self.name = name
         self.log: Log | None = None
@@ -331,9 +341,9 @@ class LoadJob:
         )
 
     def _confirm_topic(self, manifest: LogManifest) -> bool:
-        """Returns whether the folder's topic id matches the manifest.
+        """Returns whether the log's folder has the topic id that was saved with its list of segments (`manifest`).
 
-        A missing or damaged id is restored from the manifest.
+        If the folder's topic id is missing or damaged, it is restored from the manifest.
         """
         found, expected = None, manifest.topic_id
         with suppress(CorruptLogError):
@@ -389,7 +399,9 @@ class TreeRemoval:
         self._files = files
         self.path = path
         self.foreign: str | None = None
-        """Why the folder could not be removed: a description of the foreign files in it. None if it was removed."""
+        """A description of the files that prevented the folder's removal, because they do not belong to the log. None
+        if the folder was removed.
+        """
 
     def __call__(self) -> None:
         try:

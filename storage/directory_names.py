@@ -75,7 +75,7 @@ def parse_name(name: str) -> DirectoryName | None:
 def are_of_two_topics(one: Uuid | None, other: Uuid | None) -> bool:
     """Whether two topic ids are both known and differ.
 
-    This tells whether two logs with the same name belong to a deleted topic and its re-created successor. The node
-    loads both such logs, and later renames the deleted topic's log as stray.
+    Two logs can have the same name if a topic was deleted and then created again. Their topic ids then differ. The node
+    loads both logs, and later renames the deleted topic's log as stray.
     """
     return None not in (one, other) and one != other

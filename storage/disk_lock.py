@@ -34,7 +34,8 @@ class DiskLock:
     """A POSIX record lock, as taken by Java's FileChannel.lock, so Kafka and Barnabas exclude each other.
 
     Such a lock does not exclude its own process, and is released when the process closes any descriptor of the file. So
-    locked files are also tracked here, and a second attempt fails before it opens anything.
+    this class also keeps a list of the files that the process has locked. A second attempt to lock one of them fails
+    before the file is opened.
     """
 
     _held: ClassVar[set[_Identity]] = set()
@@ -56,10 +57,10 @@ class DiskLock:
 
     @classmethod
     def holder_of(cls, path: str) -> int | None:
-        """Returns the id of the process that holds the lock, 0 if that process is not visible from here, or None if the
-        lock is free.
+        """Returns the id of the process that holds the lock, 0 if that process is not visible (as from another
+        container), or None if the lock is free.
 
-        The query does not take the lock, so it cannot make another process fail to get it.
+        The query does not take the lock, so it never gets in the way of a process that wants the lock.
         """
         if _identity(path) in cls._held:
             return os.getpid()

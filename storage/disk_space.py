@@ -2,15 +2,15 @@
 full.
 
 Deleting a topic or lowering its retention writes to the metadata log, and trimming a log writes a checkpoint. Two
-things keep space for these:
+things keep space for these writes:
 
-- Appends are refused while less than the reserve is free. Internal topics may use half of it, so that consumers can
-  commit and transactions can end.
+- Appends are refused while less than the reserve is free. Internal topics may use half of the reserve, so that
+  consumers can commit and transactions can end.
 - The file `.reserve` holds another quarter of that size, for a disk that another program fills. It shrinks whenever a
   small write finds no space (reserving_files.py), and grows back once there is space.
 
-Each append subtracts its size from `allowance`, and the free space is measured again only when that is used up. Apache
-Kafka has no counterpart, and ignores the file.
+Each append subtracts its size from `allowance`, and the free space is measured again only when the allowance is used
+up. Apache Kafka has no counterpart, and ignores the file.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ class DiskSpace:
         self.is_low = False
         """Whether the disk is full, or so nearly full that the next batch may be refused.
 
-        Deletions then skip their delay.
+        The files of deleted segments and logs are then removed without the usual delay.
         """
         self.reserved_bytes = max(reserved_bytes, 0)
         self._files = files
@@ -97,7 +97,9 @@ class DiskSpace:
         return total, free
 
     def claim(self, size: int, *, is_internal: bool) -> None:
-        """Accounts for an append of `size` bytes. Raises DiskFullError if it would use the reserve."""
+        """Accounts for an append of `size` bytes. Raises DiskFullError if the append would use the disk's reserved
+        space.
+        """
         if size <= self.allowance:
             self.allowance -= size
             return
@@ -126,7 +128,8 @@ class DiskSpace:
             )
 
     def maintain(self) -> None:
-        """Measures the free space, and restores the reserve file to its size if there is room.
+        """Measures the free space, and grows the file `.reserve` back to its full size if there is room. That file
+        holds disk space for emergencies.
 
         This blocks on the disk.
         """
@@ -140,7 +143,8 @@ class DiskSpace:
                 self._files.allocate(path, wanted)
 
     def release(self, size: int, *, is_essential: bool) -> bool:
-        """Shrinks the reserve file by up to `size` bytes, and returns whether it shrank.
+        """Frees disk space by shrinking the placeholder file `.reserve` by up to `size` bytes. Returns whether the file
+        shrank.
 
         The file shrinks below half of its full size only for an essential write, such as to the metadata log or a
         checkpoint.

@@ -31,7 +31,7 @@ LONGEST_WINDOW_S: Final = 10.0
 class DiskTimer:
     """Measures how long the syncs and blocking writes in one log directory take.
 
-    Threads share it without a lock, because every access to its containers is a single atomic operation.
+    Threads share this object without a lock, because every access to its containers is a single atomic operation.
     """
 
     def __init__(self, path: str, monotonic: Callable[[], float]) -> None:
@@ -47,14 +47,14 @@ class DiskTimer:
         self.oldest_native_sync_s: Callable[[], float] | None = None
         """A callback that returns the age in seconds of the oldest sync that is still running in the C extension.
 
-        This class cannot time those syncs itself. So the code that sets the callback must also call `add_sync` for each
-        of them when it finishes.
+        This class cannot time those syncs itself. So the code that sets the callback must also call `add_sync` whenever
+        such a sync finishes.
         """
 
     def time_write(self, write: Callable[[], T]) -> T:
         """Runs `write`, and tracks how long it has been running.
 
-        If `write` makes timed syncs, the time restarts at each sync. So a job with many quick syncs does not look like
+        If `write` makes timed syncs, the timer restarts at each sync. So a job with many quick syncs does not look like
         one call that hangs.
         """
         thread = get_ident()

@@ -1,8 +1,9 @@
 """Classifies an OSError by its effect on the log directory.
 
-Most errors mean that the disk can no longer be trusted: StorageError, and the directory goes offline. A full disk and a
-lack of descriptors or memory do not: TransientStorageError. The operation left nothing behind and may succeed later;
-reads continue, and acknowledged data is safe. Kafka takes the directory offline in these cases too.
+Most errors mean that the disk can no longer be trusted. They become StorageError, and the directory goes offline. A
+full disk and a lack of file descriptors or memory are less serious, and become TransientStorageError. The operation
+left nothing behind and may succeed later; reads continue, and acknowledged data is safe. Kafka takes the directory
+offline in these cases too.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from protocol.errors import StorageError
 DISK_FULL: Final = frozenset({errno.ENOSPC, errno.EDQUOT})
 SHORTAGE: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM})
 UNREADABLE: Final = frozenset({errno.EIO, errno.EBADMSG, errno.ENODATA})
-"""The errors of reading a bad sector."""
+"""The errno values that reading a bad disk sector can produce."""
 
 
 class TransientStorageError(StorageError):
@@ -32,7 +33,9 @@ class DiskFullError(TransientStorageError):
 
 
 class RevokedFileError(FileNotFoundError):
-    """A reader tried to use the file of a deleted segment, which was forcibly closed after `file.delete.delay.ms`."""
+    """A reader tried to use the file of a deleted segment, but the file was forcibly closed after
+    `file.delete.delay.ms`.
+    """
 
     def __init__(self, path: str) -> None:
         super().__init__(errno.ENOENT, "the segment has been deleted", path)
@@ -47,7 +50,7 @@ class UnrecoveredLogError(CorruptLogError):
 
 
 class ForeignFolderError(TransientStorageError):
-    """A user's folder has the name that a log needs. The log can be created once that folder is moved."""
+    """A user's folder has the name that a log needs. The log can be created once the user's folder is moved."""
 
     def __init__(self, directory: str, path: str, why: str) -> None:
         super().__init__(directory, f"{path} is in the way: {why}")

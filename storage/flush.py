@@ -1,15 +1,15 @@
 """Flushing a log: tracks its unsynced changes, and builds the job that syncs them.
 
-The owner records each change in `UnsyncedChanges` and creates a `FlushJob` from them. An executor runs the job once,
-and the owner then completes it: see Log.flush_begin. The job syncs everything that recovery relies on below the new
-recovery point, in a crash-safe order: leader epochs, removed names, the topic id, batches, the indexes of sealed
-segments, producer snapshots, new names. A failed sync is never retried, because the kernel may have dropped the
-unwritten pages and report success; the directory goes offline. After a recovery, the first job may also have to read
-the recovered data back (rewrite.py).
+The thread that owns the log records each change in `UnsyncedChanges`, and creates a `FlushJob` from these changes. An
+executor runs the job once, and the owner then completes the flush: see Log.flush_begin. The job syncs everything that
+recovery relies on below the new recovery point, in a crash-safe order: leader epochs, removed names, the topic id,
+batches, the indexes of sealed segments, producer snapshots, new names. A failed sync is never retried, because the
+kernel may have dropped the unwritten pages and report success; the directory goes offline. After a recovery, the first
+job may also have to read the recovered data back (rewrite.py).
 
 The job also writes the indexes of newly rolled segments, which would take too long on the event loop. Before the owner
-truncates or deletes such a segment, it excludes the segment from the job, so that the job cannot overwrite newer index
-files with stale ones.
+truncates or deletes such a segment, the owner excludes the segment from the job, so that the job cannot overwrite newer
+index files with stale ones.
 """
 
 from __future__ import annotations
@@ -78,7 +78,7 @@ class FlushJob:
         return not (syncs_names or self._sync_topic_id or self._snapshots or self._unchecked or self.sealed)
 
     def only_file(self) -> File | None:
-        """Returns the segment file if the whole job consists of syncing that one open file. Otherwise returns None."""
+        """Returns the open segment file if this job only has to sync that one file. Otherwise returns None."""
         if len(self._segments) != 1 or self._sync_removals or not self.only_syncs_batches:
             return None
         segment, is_sealed = self._segments[0]
@@ -92,7 +92,9 @@ class FlushJob:
         return [segment for segment, is_sealed in self._segments if is_sealed and segment not in self._left_out]
 
     def leave_out(self, segments: Iterable[Segment]) -> None:
-        """Stops this job from writing the index files of these segments. Waits if the job is writing one right now."""
+        """Stops this job from writing the index files of these segments. Waits if the job is writing an index file
+        right now.
+        """
         with self._writing:
             self._left_out.update(segments)
 
@@ -169,7 +171,7 @@ class FlushJob:
 
 
 class UnsyncedChanges:
-    """A log's unsynced changes other than appended batches. Only the log's owner uses it."""
+    """A log's unsynced changes other than appended batches. Only the thread that owns the log uses this object."""
 
     def __init__(
         self,
@@ -186,9 +188,11 @@ class UnsyncedChanges:
         self.rolled_segments: list[Segment] = []
         """Segments that were rolled since the last flush; their batches may have been synced before."""
         self.names_changed = not are_names_synced
-        """Whether files were created in the log's folder since it was last synced."""
+        """Whether files were created in the log's folder since the folder was last synced."""
         self.names_removed = False
-        """Whether a truncation has removed files since the folder was last synced. New files may reuse their names."""
+        """Whether a truncation has removed files since the folder was last synced. New files may reuse the names of the
+        removed files.
+        """
         self.is_parent_synced = is_parent_synced
         """Whether the log folder's entry in its log directory has been synced."""
         self.unchecked: RewrittenData | None = None
@@ -215,7 +219,7 @@ class UnsyncedChanges:
     def begin_flush(
         self, directory: str, log_dir: str, segments: Sequence[Segment], recovery_point: int, offset: int
     ) -> FlushJob:
-        """Returns a job that syncs the log's offsets from `recovery_point` up to `offset`, and its other unsynced
+        """Returns a job that syncs the log's offsets from `recovery_point` up to `offset`, and the log's other unsynced
         changes.
         """
         epochs = self._leader_epochs
@@ -254,7 +258,8 @@ class UnsyncedChanges:
     def end_flush(self, job: FlushJob, segments: Sequence[Segment]) -> int | None:
         """Completes a flush whose job has succeeded.
 
-        Returns the offset below which everything is on disk now; None if the job was discarded meanwhile.
+        Returns the offset below which everything is on disk now. Returns None if `discard_flush` was called while the
+        job ran.
         """
         if job is not self._job:
             return None
@@ -275,7 +280,7 @@ class UnsyncedChanges:
         return offset
 
     def leave_out(self, segments: Iterable[Segment]) -> None:
-        """Forgets these deleted segments, and keeps the job in progress from writing their indexes."""
+        """Forgets these deleted segments, and keeps the running flush job from writing their indexes."""
         deleted = set(segments)
         self.rolled_segments = [each for each in self.rolled_segments if each not in deleted]
         if self._job is not None:
@@ -301,7 +306,8 @@ class UnsyncedChanges:
             self._leader_epochs.dirty = True
 
     def take_over_epochs(self) -> None:
-        """Stops a discarded flush job from writing the leader epoch checkpoint.
+        """Stops a discarded flush job from writing the leader epoch checkpoint. A job is discarded when the log removes
+        data that the job is syncing.
 
         The job may still be running, and would overwrite newer epochs with its outdated ones.
         """
@@ -312,7 +318,7 @@ class UnsyncedChanges:
     def sync_rest(self, directory: str, log_dir: str, segments: Sequence[Segment]) -> None:
         """Syncs index files and folder entries during a clean shutdown.
 
-        The final flush skips them if the log has no new batches, but the next start relies on them.
+        The final flush skips these syncs if the log has no new batches, but the next start relies on them.
         """
         if self.unchecked is not None:
             self.unchecked.check(directory, log_dir)

@@ -54,8 +54,8 @@ def verify_identity(found: Mapping[str, MetaProperties | None], cluster_id: str 
 def read_meta_properties(files: ReadableFiles, path: str) -> MetaProperties | None:
     """Reads the directory's identity; None if it is not formatted. Raises DecodeError for an invalid file.
 
-    A directory migrated from ZooKeeper keeps its old file while a rollback is possible. The node's identity is then in
-    a second file.
+    A directory migrated from ZooKeeper keeps its old `meta.properties` while a rollback is possible. The node's
+    identity is then in a second file.
     """
     found = _read(files, f"{path}/{checkpoints.META_PROPERTIES}")
     if found is not None and found.version > 0:

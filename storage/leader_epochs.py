@@ -1,7 +1,8 @@
 """The leader epoch cache of one log: (epoch, start offset) pairs, both ascending.
 
-Followers use it to truncate, and consumers to detect a truncation (KIP-101, KIP-279, KIP-320). An epoch ends where the
-next one starts, the last one at the log's end. The start of the first entry moves up with the log start offset.
+Followers use the cache to truncate, and consumers to detect a truncation (KIP-101, KIP-279, KIP-320). An epoch ends
+where the next one starts, the last one at the log's end. The start of the first entry moves up with the log start
+offset.
 
 This module does no I/O. If the entries are `dirty`, the next flush writes them to `leader-epoch-checkpoint` before it
 advances the recovery point (flush.py). So all entries below the recovery point are on disk, and recovery rebuilds the
@@ -45,7 +46,7 @@ class LeaderEpochs:
     def snapshot(self) -> Sequence[tuple[int, int]]:
         """Returns the (epoch, start offset) pairs.
 
-        The list is cached until the next change, and may be requested while another thread makes a change.
+        The list is cached until the next change, and this method may be called while another thread is making a change.
         """
         changes = self._changes
         built_at, entries = self._snapshot
@@ -64,7 +65,9 @@ class LeaderEpochs:
         return crc32c(encode_leader_epochs(self.entries))
 
     def assign(self, epoch: int, start_offset: int) -> bool:
-        """Starts `epoch` at `start_offset`, and drops conflicting entries. Returns whether anything changed."""
+        """Records that the leader epoch `epoch` starts at `start_offset`, and drops conflicting entries. Returns
+        whether anything changed.
+        """
         assert epoch >= 0 and start_offset >= 0, (epoch, start_offset)
         epochs, start_offsets = self._epochs, self._start_offsets
         if epochs and epoch == epochs[-1] and start_offset >= start_offsets[-1]:
@@ -114,16 +117,16 @@ class LeaderEpochs:
         return self._epochs[slot - 1] if slot else None
 
     def truncate_from_end(self, end_offset: int) -> None:
-        """Forgets epochs that start at or after the new end."""
+        """Forgets the epochs that start at or after `end_offset`, the log's new end."""
         keep = bisect_left(self._start_offsets, end_offset)
         if keep < len(self._epochs):
             del self._epochs[keep:], self._start_offsets[keep:]
             self._on_change()
 
     def truncate_from_start(self, start_offset: int) -> None:
-        """Drops the epochs that end before the new log start offset.
+        """Drops the epochs that end before `start_offset`, the new log start offset.
 
-        The epoch that contains that offset then starts there.
+        The start of the epoch that contains `start_offset` moves up to that offset.
         """
         slot = bisect_right(self._start_offsets, start_offset) - 1
         if slot < 0 or (slot == 0 and self._start_offsets[0] == start_offset):
@@ -147,7 +150,7 @@ class LeaderEpochs:
 
     @property
     def previous(self) -> int | None:
-        """The epoch before the last one."""
+        """The log's second-latest leader epoch, or None if it has fewer than two."""
         return self._epochs[-2] if len(self._epochs) > 1 else None
 
     def _on_change(self) -> None:

@@ -4,9 +4,9 @@
     NNN.*.cleaned      unfinished output of the cleaner or of a split; discarded
     NNN.*.swap         finished, and about to replace all segments from its first offset to its last
 
-These files are handled as in Kafka, so they may also come from a Kafka cleaner that was killed at any point. The one
-difference is that a `.swap` segment never replaces a segment with later offsets than its own (`find_short_swaps`). Only
-regular files with such names count; other files are left alone. Kafka's counterpart:
+These files are handled as in Kafka, so the cleanup also works after Kafka's own cleaner was killed at any point. The
+one difference is that a `.swap` segment never replaces a segment with later offsets than its own (`find_short_swaps`).
+Only regular files with such names count; other files are left alone. Kafka's counterpart:
 LogLoader.removeTempFilesAndCollectSwapFiles.
 """
 
@@ -72,8 +72,10 @@ def finished_among(leftovers: Sequence[str]) -> list[str]:
 
 
 def find_short_swaps(files: ReadableFiles, directory: str, finished: Sequence[str]) -> list[str]:
-    """Returns the files of each `.swap` segment that ends at a lower offset than the intact segment that it would
-    replace. The caller discards these files.
+    """Finds `.swap` segments that would lose records if they were swapped in, and returns their files for the caller to
+    discard.
+
+    Such a `.swap` segment ends at a lower offset than the intact segment that it would replace.
 
     There are two causes. First, a running node may have been copied twice into the same folder. The `.swap` file is
     then from the first copy, and compaction has since merged newer records into the segment. Second, a crash may have
@@ -137,8 +139,9 @@ def tidy(files: Files, directory: str, names: list[str]) -> list[str]:
 def remove_cleaned(files: Files, directory: str) -> None:
     """Removes the `.cleaned` files that an unfinished compaction pass has left in an open log's folder.
 
-    They must be gone before the next pass swaps in its segments. Otherwise a crash during that swap would be handled
-    wrongly: at startup, a `.cleaned` file causes all `.swap` files with later offsets to be discarded as unfinished.
+    These files must be gone before the next pass swaps in its segments. Otherwise a crash during that swap would be
+    handled wrongly: at startup, a `.cleaned` file causes all `.swap` files with later offsets to be discarded as
+    unfinished.
     """
     with suppress(FileNotFoundError):  # The log has been deleted, or is on its way to another name.
         for name in leftovers_among(files, directory, files.list_dir(directory)):
@@ -195,9 +198,9 @@ def _end_of_swap(files: ReadableFiles, directory: str, name: str) -> int:
 
 
 def split_overflowing(files: Files, directory: str, base_offsets: Sequence[int]) -> Iterator[list[str]]:
-    """Splits each segment whose offset range exceeds the index limit of 2^31, and yields the names of its pieces. The
-    caller must swap the pieces in before it continues the iteration. `base_offsets` are those of all segments, in
-    order.
+    """Splits each segment whose offset range exceeds the index limit of 2^31, and yields the names of the new, smaller
+    segment files (the pieces). The caller must swap the pieces in before it continues the iteration. `base_offsets` are
+    the base offsets of all segments, in order.
 
     Compaction by Apache Kafka before 1.1 could merge such distant offsets into one segment (KAFKA-6264). Appends never
     create such segments, because they roll first. So a segment is checked only if the next segment's base offset is

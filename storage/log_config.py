@@ -1,8 +1,8 @@
-"""The configuration of one log, as far as storage acts on it: plain values, already resolved and checked.
+"""The settings of one log that the storage layer uses. They are plain values, already resolved and validated.
 
-The broker makes one from the topic's overrides and its own defaults and replaces it when they change; storage knows no
-configuration files. Names and defaults are those of Kafka's topic configurations (`org.apache.kafka.storage.internals.
-log.LogConfig`), -1 is "no limit" as there.
+The broker builds a `LogConfig` from the topic's overrides and the broker's defaults, and builds a new one when either
+changes; storage knows no configuration files. Names and defaults are those of Kafka's topic configurations
+(`org.apache.kafka.storage.internals.log.LogConfig`). As in Kafka, -1 means no limit.
 """
 
 from __future__ import annotations
@@ -32,13 +32,13 @@ class LogConfig(msgspec.Struct, frozen=True, kw_only=True):
     is_tiered: bool = False
     """Whether remote.storage.enable is set. The oldest segments may then be in remote storage only.
 
-    The leader finds its remote segments by means of the log start offset and the leader epochs. It deletes every remote
-    segment that lies before the log start offset or before the first epoch.
+    The leader uses the log start offset and the leader epochs to find the remote segments. The leader deletes every
+    remote segment that lies before the log start offset or before the first epoch.
     """
     has_remote_store: bool = False
     """Whether this node can use remote storage.
 
-    If it cannot, a tiered log must not advance its log start offset, or drop leader epochs or segments.
+    Without remote storage, a tiered log must neither advance its log start offset nor drop leader epochs or segments.
     """
     local_retention_bytes: int = -1
     local_retention_ms: int = 604_800_000
@@ -65,8 +65,9 @@ class LogConfig(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def longest_segment_ms(self) -> int:
-        """The maximum age of the active segment. Its records cannot be compacted, so max.compaction.lag.ms limits it
-        too."""
+        """The maximum age of the active segment. Records in the active segment cannot be compacted, so
+        max.compaction.lag.ms limits this age too.
+        """
         return min(self.segment_ms, self.max_compaction_lag_ms) if self.is_compacted else self.segment_ms
 
     @property

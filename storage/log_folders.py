@@ -28,7 +28,9 @@ _LOG_FILE: Final = re.compile(
     r"|leader-epoch-checkpoint|remote_log_snapshot)(\.(deleted|cleaned|swap|tmp))*",
     re.ASCII,
 )
-"""Matches the names of a log's own files. A restore writes `.download`, and Kafka 3 wrote `remote_log_snapshot`."""
+"""Matches the names of a log's own files. These include `.download` files, which a restore writes, and the
+`remote_log_snapshot` of Kafka 3.
+"""
 _SYSTEM_FILE: Final = re.compile(
     r"\.DS_Store|Thumbs\.db|desktop\.ini|\.(nfs|fuse_hidden)[0-9a-f]+|\._(" + _LOG_FILE.pattern + ")", re.ASCII
 )
@@ -62,11 +64,12 @@ def describe_foreign(files: ReadableFiles, path: str) -> str | None:
 
 
 def return_foreign_files(files: Files, renamed: str, original: str) -> bool:
-    """Moves users' files back to the original folder, after a log's folder was renamed. Returns whether there are any.
+    """Moves users' files back to the original folder, after the log folder that held them was renamed. Returns whether
+    there are any such files.
 
     The whole folder is renamed first, because moving the log's files one by one could leave a damaged log after a
-    crash. If this step fails or is interrupted, the files stay in the renamed folder, where `remove_log_folder` spares
-    them.
+    crash. If moving the users' files fails or is interrupted, they stay in the renamed folder, where
+    `remove_log_folder` spares them.
     """
     try:
         foreign = foreign_names(files.list_dir(renamed))
@@ -81,7 +84,9 @@ def return_foreign_files(files: Files, renamed: str, original: str) -> bool:
 
 
 def remove_log_folder(files: Files, path: str) -> bool:
-    """Removes the files of a log, and the folder unless it has other files. Returns whether the folder is gone."""
+    """Removes the files of a log, and then the folder if no other files are left in it. Returns whether the folder is
+    gone.
+    """
     if not files.is_dir(path):
         return True
     names = files.list_dir(path)

@@ -9,10 +9,10 @@ The steps are, in order:
   ends where its valid batches end, and the rest is deleted.
 - The leader epochs and the producer state are updated to that end.
 
-Damage to synced records never shortens the log. It becomes a hole, which other replicas can fill
-(damage/load_damage.py).
+Damage to synced records never shortens the log. The damaged offsets are marked as a hole, which a repair can fill from
+other replicas (damage/load_damage.py).
 
-It shares no state, so each log can load on any thread. Kafka's counterpart: LogLoader.
+Loaders share no state, so each log can load on any thread. Kafka's counterpart: LogLoader.
 """
 
 from __future__ import annotations
@@ -72,7 +72,7 @@ class LoadedLog(NamedTuple):
     log_end_offset: int
     recovery_point: int
     truncated_bytes: int
-    """How many bytes recovery has cut off the end, whole segments included."""
+    """How many bytes recovery has cut off the end of the log, whole segments included."""
     has_cut_whole_batches: bool
     replay_offset: int | None
     unconfirmed_tail: UnconfirmedTail | None
@@ -81,8 +81,9 @@ class LoadedLog(NamedTuple):
 
 
 class LogLoader:
-    """Loads one log. The caller passes `producer_state` and `leader_epochs` as it read them from disk, and `load`
-    changes them in place to match the log."""
+    """Loads one log. The caller passes `producer_state` and `leader_epochs` with the contents that are on disk. `load`
+    changes both in place to match the log.
+    """
 
     def __init__(
         self,
@@ -217,8 +218,10 @@ class LogLoader:
         return unsynced + [each for each in names if unsynced and self._path(each) == topic_id_path(self._directory)]
 
     def _tidy(self) -> list[str]:
-        """Cleans up the folder, and returns the remaining file names. It looks for lost segments before the cleanup can
-        remove their traces."""
+        """Cleans up the log's folder, and returns the remaining file names.
+
+        This looks for lost segments first, because the cleanup can remove the files that reveal a loss.
+        """
         names = self._files.list_dir(self._directory)
         if self._is_partition:
             clean_end = self._recovery_point if self._clean_shutdown else None
@@ -231,8 +234,9 @@ class LogLoader:
         return names
 
     def _load_segments(self, names: list[str]) -> list[Segment]:
-        """Returns the segments in order, with an empty placeholder for each lost one. Segments that recovery will not
-        scan get their holes and indexes here."""
+        """Returns the segments in order, with an empty placeholder for each lost one. For segments that crash recovery
+        will not scan, this also looks for damage and loads the indexes.
+        """
         found: dict[int, set[str]] = {}
         for base_offset, suffix in segment_files(names):
             if suffix in SUFFIXES:
@@ -308,7 +312,9 @@ class LogLoader:
             self._files.sync_dir(self._directory)
 
     def _rebuild_aborted(self, segment: Segment, segments: list[Segment]) -> None:
-        """Rebuilds the segment's transaction index, by replaying the log from the last producer snapshot before it."""
+        """Rebuilds the segment's transaction index, by replaying the log from the last producer snapshot before the
+        segment.
+        """
         state = self._rebuilt_state
         if state is None or state.map_end_offset != segment.base_offset:
             state = self._rebuilt_state = ProducerState(self._files, self._directory)
@@ -367,8 +373,8 @@ class LogLoader:
         `found` is the offset at which the log's batches end now. The recovery point checkpoint says where they ended at
         the shutdown. If the checkpoint is higher, the offsets in between are marked as missing.
 
-        The checkpoint has no checksum, so it is believed only with further evidence: the shutdown wrote a producer
-        snapshot at the same offset, or the last segment's file is gone, or the log has no segment at all.
+        The checkpoint has no checksum, so a higher value is trusted only with further evidence: the shutdown wrote a
+        producer snapshot at the same offset, or the last segment's file is gone, or the log has no segment at all.
         """
         expected = self._recovery_point
         is_confirmed = expected in self._producer_state.snapshots.offsets or not segments
@@ -405,7 +411,7 @@ class LogLoader:
         return position if segment.base_offset <= base_offset <= segment.base_offset + relative_offset else 0
 
     def _recover(self, segments: list[Segment]) -> int:
-        """Scans the log from the recovery point on. Returns its end."""
+        """Scans the log from the recovery point on. Returns the log end offset."""
         if not segments:
             return 0
         first = self._first_to_scan(segments)
@@ -466,7 +472,8 @@ class LogLoader:
         return next_offset
 
     def _rewrite_small_files(self, segments: list[Segment], first_scanned: int) -> None:
-        """Rewrites the small files, such as indexes, whose last sync may have failed (rewrite.py).
+        """During crash recovery, rewrites the log's small files, such as indexes, whose last sync may have failed
+        (rewrite.py).
 
         Files that the recovery scan rebuilds anyway are skipped.
         """
@@ -482,17 +489,18 @@ class LogLoader:
     def _sync_roll_at(self, recovery_point: int, segments: list[Segment]) -> None:
         """Syncs the log's folder if the previous process may have died between a segment roll and the next flush.
 
-        The signs of that are a segment that begins at the recovery point, and a manifest that does not yet list the
-        segment before it as closed. The next manifest will list it as closed, which is only correct once the new
-        segment's file name is on disk.
+        Two signs together show this: a segment begins at the recovery point, and the saved list of segments (the
+        manifest) does not yet show the previous segment as closed. The next manifest will show the previous segment as
+        closed. That is only correct once the new segment's file name is on disk.
         """
         rolled = {each.base_offset for each, following in pairwise(segments) if following.base_offset == recovery_point}
         if self._is_partition and rolled - dict(self._manifest.sizes).keys():
             self._files.sync_dir(self._directory)
 
     def _extend_unconfirmed(self, scan: SegmentScan, next_offset: int) -> None:
-        """Updates `_unconfirmed`, the last batches whose offsets or leader epochs may be damaged, after another segment
-        has been scanned.
+        """Updates `_unconfirmed` after crash recovery has scanned one more segment.
+
+        `_unconfirmed` describes the log's last batches, if their offsets or leader epochs may be damaged.
         """
         if self._unconfirmed is not None and self._unconfirmed.is_out_of_order:
             self._unconfirmed = self._unconfirmed._replace(next_offset=next_offset)
@@ -507,7 +515,7 @@ class LogLoader:
         return sum(segment.base_offset <= self._recovery_point for segment in following)
 
     def _truncate(self, segments: list[Segment], number: int, scan: SegmentScan) -> None:
-        """Cuts the log off where the scan of segment `number` has stopped, and deletes all later segments."""
+        """Cuts the log off where the recovery scan of segment `number` has stopped, and deletes all later segments."""
         segment = segments[number]
         lost_bytes = segment.size - scan.valid_bytes + sum(later.size for later in segments[number + 1 :])
         logger.warning(
@@ -545,14 +553,19 @@ class LogLoader:
         self._snapshot_producers()
 
     def _restore_activity(self, offset: int, entries: list[ProducerStateEntry], end_offset: int) -> None:
-        """Restores the producers' last activity times from the snapshot at `offset`, which was read before recovery."""
+        """Restores the producers' last activity times after crash recovery.
+
+        `entries` come from the producer snapshot at `offset`, and were read before the recovery.
+        """
         if offset > end_offset:
             self._files.sync_dir(self._directory)  # It is deleted, and must not return after a power failure.
         elif all(each is None for each in self._replay_offsets):
             self._producer_state.restore_activity(entries, offset, self._now_ms)
 
     def _snapshot_producers(self) -> None:
-        """Writes a producer snapshot, ignoring a full disk: the snapshot only shortens the next start."""
+        """Writes a producer snapshot, and ignores a full disk. The snapshot is optional: it only makes the next start
+        faster.
+        """
         try:
             self._producer_state.take_snapshot(sync=False)
         except OSError as e:
@@ -569,9 +582,9 @@ def _seam_problem(next_offset: int, following: int | None, *, is_unsealed: bool)
     """Checks that two consecutive segments fit together, and returns a description of the problem, or None.
 
     The first segment's batches end at `next_offset`, and the second segment begins at `following`. An overlap is always
-    a problem. A gap normally comes from compaction, and is fine. But if the first segment was never sealed, the gap
-    means that a power failure has lost the segment's unsynced batches. Such a gap must not stay in the log, because no
-    replica would notice it.
+    a problem. A gap normally comes from compaction, and is fine. But if the first segment was not synced after its roll
+    (`is_unsealed`), the gap means that a power failure has lost the segment's unsynced batches. Such a gap must not
+    stay in the log, because no replica would notice it.
     """
     if following is None or next_offset == following:
         return None

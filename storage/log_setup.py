@@ -32,7 +32,7 @@ def draw_jitter_ms(config: LogConfig, randrange: RandRange | None) -> int:
 def write_topic_id(files: Files, directory: str, topic_id: Uuid) -> None:
     """Writes `partition.metadata` for a new log, without syncing it.
 
-    The log's first flush syncs the file. Until then, a power failure may leave it missing or incomplete.
+    The log's first flush syncs the file. Until then, a power failure may leave the file missing or incomplete.
     """
     files.write_bytes(topic_id_path(directory), checkpoints.encode_partition_metadata(topic_id))
 
@@ -110,8 +110,8 @@ def remote_end_offset(files: Files, directory: str) -> int | None:
 def rebuild_leader_epochs(epochs: LeaderEpochs, segments: Sequence[Segment], epoch_max: int = 2**31) -> None:
     """Rebuilds the leader epochs from the headers of all batches, ignoring epochs above `epoch_max`.
 
-    If the log has any data, the epochs are marked as changed even if none were found. The file is then written, and the
-    next start need not repeat the scan.
+    If the log has any data, the epochs are marked as changed even if none were found. The leader epoch checkpoint is
+    then written, and the next start need not repeat the scan.
     """
     epochs.clear()
     for segment in segments:
@@ -128,9 +128,9 @@ def confirmed_start_offset(directory: str, checkpointed: int, epochs: LeaderEpoc
     """Returns the log start offset to use after a clean shutdown. This is `checkpointed`, unless that value looks
     damaged.
 
-    The checkpoint has no checksum, and a value that is too high would make all replicas delete records. So it is
-    compared with the start of the first leader epoch, which equals the log start offset after a clean shutdown. The
-    lower of the two is returned.
+    The checkpoint has no checksum, and a value that is too high would make all replicas delete records. So the
+    checkpointed value is compared with the start of the first leader epoch, which equals the log start offset after a
+    clean shutdown. The lower of the two is returned.
     """
     earliest = epochs.earliest
     if earliest is None or checkpointed <= earliest.start_offset:

@@ -1,4 +1,4 @@
-"""A byte range of a segment, which a log read returns instead of the bytes.
+"""A byte range of a segment file. Reading a log returns such a slice instead of the bytes themselves.
 
 The slice holds the open file, so it stays readable after the segment is deleted. If the segment is truncated, a read
 returns fewer bytes. On the event loop, use `read_nowait`. If that returns None, the range is not in the page cache, and
@@ -38,8 +38,8 @@ class LogSlice:
         """Creates a slice of the segment `segments[number]`. `segments` are the log's segments at the time of the read.
 
         `first_offset` is the base offset of the first batch. For an empty slice it is the requested offset, or the end
-        of the requested range if the log has no batch in that range. `suspect` reports an offset whose segment may be
-        damaged.
+        of the requested range if the log has no batch in that range. If the slice finds signs of damage, it calls
+        `suspect` with an offset in the affected segment.
         """
         self.file = file
         self.position = position
@@ -51,7 +51,7 @@ class LogSlice:
         self.suspect = suspect
 
     def read_nowait(self) -> Buffer | None:
-        """Returns the bytes, or None if that would have to wait for the disk."""
+        """Returns the bytes, or None if reading them would have to wait for the disk."""
         if self.file is None or not self.size:
             return b""
         try:
@@ -86,8 +86,8 @@ class LogSlice:
     def _on_read_error(self, error: OSError) -> StorageError:
         """Converts a read error into a StorageError.
 
-        For a possible bad sector, it requests a check of the segment and returns a transient error; the check then
-        decides whether the whole disk has failed.
+        If the cause may be a bad sector, this requests a verification of the segment, and returns a transient error.
+        The verification then decides whether the whole disk has failed.
         """
         if error.errno not in UNREADABLE or self.suspect is None:
             return storage_error(self.directory, error, "reading a segment")

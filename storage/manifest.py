@@ -6,7 +6,7 @@ changed. A leader with such damage would make its followers delete their copies.
 The manifest is written with the checkpoints. It lists only synced segments, and a deleted segment's `.deleted` file is
 kept until a manifest without that segment is on disk. So a listed segment that has neither a `.log` nor a `.deleted`
 file is lost, and one that is smaller than listed has lost its end. Apache Kafka and older releases do not update the
-manifest, so it is trusted only if the broker has not registered again since it was written.
+manifest, so a manifest is trusted only if the broker has not registered again since writing it.
 """
 
 from __future__ import annotations
@@ -33,7 +33,8 @@ _CRC_BYTES: Final = 4
 
 
 class LogManifest(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The manifest's entry for one log: its synced segments, its start offset and its known damage.
+    """One log's entry in the manifest, the file that lists the segments in a log directory. The entry has the log's
+    synced segments, start offset and known damage.
 
     Segments are given by base offset. A later release may only append fields, with defaults.
     """
@@ -45,8 +46,8 @@ class LogManifest(msgspec.Struct, frozen=True, array_like=True, gc=False):
     with_aborts: tuple[int, ...] = ()
     with_holes: tuple[int, ...] = ()
     without_end: tuple[int, ...] = ()
-    """The base offsets of the segments that have lost their last batches. This has to be stored, because the rest of
-    such a file looks intact.
+    """The base offsets of the segments that have lost their last batches. The manifest has to store this, because the
+    rest of such a file looks intact.
     """
     replay_offset: int | None = None
     is_being_merged: bool = False
@@ -108,7 +109,7 @@ def read_manifest(files: ReadableFiles, directory: str) -> tuple[int, dict[Topic
 def write_manifest(files: Files, directory: str, broker_epoch: int, logs: Mapping[TopicPartition, LogManifest]) -> None:
     """Writes a log directory's manifest.
 
-    If that fails, it removes the old one, because a stale manifest would report false losses.
+    If the write fails, this removes the old manifest, because a stale manifest would report false losses.
     """
     path = f"{directory}/{SEGMENT_MANIFEST}"
     if logs:

@@ -34,15 +34,16 @@ def page_cache_id(path: str) -> str | None:
 
 def is_other_file(first_id: str | None, second_id: str | None) -> bool:
     """Whether two results of `page_cache_id` for one path belong to different files, as when the file was replaced by a
-    copy. This compares their inode numbers, and is False if either id is None."""
+    copy. This compares the inode numbers in the two ids, and is False if either id is None.
+    """
     return first_id is not None and second_id is not None and first_id.split()[2:3] != second_id.split()[2:3]
 
 
 def _superblock_id(device: int) -> str | None:
     """Returns an id of the device's current ext4 or XFS mount, or None for other file systems.
 
-    The id is the inode number of the sysfs folder that each such mount creates. Unlike a mount id, it does not change
-    when a container or systemd makes a new bind mount for each start.
+    The id is the inode number of the sysfs folder that each such mount creates. Unlike a mount id, this number does not
+    change when a container or systemd makes a new bind mount for each start.
     """
     for kind in ("ext4", "xfs"):
         with suppress(OSError):
@@ -52,8 +53,8 @@ def _superblock_id(device: int) -> str | None:
 
 
 def _unique_mount_id(path: str) -> str | None:
-    """Returns the path's unique mount id, or None before Linux 6.8. The ids in /proc/self/mountinfo are reused, and
-    prove nothing.
+    """Returns the path's unique mount id, or None before Linux 6.8. The ids in /proc/self/mountinfo are no substitute,
+    because a later mount can get the same id again.
     """
     try:
         import ctypes  # Most nodes never need it.

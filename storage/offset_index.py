@@ -94,14 +94,16 @@ class OffsetIndex:
         return self.positions if number else self.relative_offsets
 
     def lookup(self, offset: int) -> int:
-        """Returns where to start reading for `offset`: the position of the last entry at or below it, else 0."""
+        """Returns where to start reading for `offset`: the position of the last entry at or below that offset, or 0 if
+        there is none.
+        """
         slot = bisect_right(self.relative_offsets, offset - self.base_offset)
         return self.positions[slot - 1] if slot else 0
 
     def lookup_earlier(self, offset: int) -> int:
         """Returns the position to start reading at for `offset`, one index entry earlier than `lookup`.
 
-        This is safe even if one entry is damaged.
+        Reading from there reaches `offset` even if one index entry is damaged.
         """
         slot = bisect_right(self.relative_offsets, offset - self.base_offset)
         return self.positions[slot - 2] if slot > 1 else 0

@@ -34,13 +34,14 @@ class OpenSegments:
     def __init__(self, *, segments_max: int = SEALED_MAX, active_max: int = sys.maxsize) -> None:
         self._segments: OrderedDict[Releasable, None] = OrderedDict()
         self._active: OrderedDict[Reopenable, None] = OrderedDict()
-        """Active segments with an open file, in the order in which they opened it."""
+        """The active segments whose file is open, in the order in which the files were opened."""
         self._active_max = active_max
         self._segments_max = segments_max
         self._on_scarce: Callable[[int], None] | None = None
         self.aborts_version = object()
-        """A cache key for the list of segments with aborted transactions, which each log keeps. The object is replaced
-        whenever any segment gets its first aborted transaction, which invalidates those lists."""
+        """A cache key. Each log caches a list of its segments that have aborted transactions. This key is replaced
+        whenever any segment gets its first aborted transaction, which invalidates those lists.
+        """
         self.is_given_up = False
         """Whether the node was told to stop while it was still starting. Log recovery then aborts, and the next start
         repeats it.
@@ -62,7 +63,7 @@ class OpenSegments:
         """Whether the limit on open segment files is reached, so that opening one file closes another.
 
         Readers should then avoid keeping a file open, for example until a client has received its data. Such a file
-        would exceed the limit.
+        would be open in addition to the files that the limit allows.
         """
         return len(self._active) >= self._active_max or len(self._segments) >= self._segments_max < SEALED_MAX
 
@@ -91,7 +92,7 @@ class OpenSegments:
         segment.close_file()
 
     def use(self, segment: Releasable) -> None:
-        """Records that the segment is being read, so that it is the last to be released."""
+        """Records that the segment is being read, so that its file is the last to be closed."""
         self._segments[segment] = None
         try:
             self._segments.move_to_end(segment)

@@ -1,7 +1,7 @@
 """Creates files and folders so that, when running as root, they get the owner of their parent folder.
 
-People run `restore`, `format`, `fsck` and even `serve` with sudo, and the service's user could not open the files
-afterwards. Each file gets its owner as it is created, so an interrupted command leaves usable files too.
+People run `restore`, `format`, `fsck` and even `serve` with sudo, and without this module the service's user could not
+open the files afterwards. Each file gets its owner as it is created, so an interrupted command leaves usable files too.
 
 The folder's owner could use symbolic links to trick root into giving away other files. So the owner of an existing file
 is never changed, and a new file's owner is read from the descriptor of the folder in which it is really created.
@@ -18,8 +18,8 @@ from typing import Final
 _MODE: Final = 0o644
 _FOLDER_FLAGS: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC
 _FIXED_OWNERS: Final = frozenset({errno.EPERM, errno.EACCES, errno.EINVAL, errno.ENOSYS, errno.ENOTSUP})
-"""The errors that `chown` raises on file systems that do not let root set the owner, such as NFS with root_squash, FAT,
-and those in user namespaces.
+"""The errors that `chown` raises on file systems that do not let root set the owner, such as FAT, NFS with root_squash,
+and mounts in user namespaces.
 """
 
 

@@ -5,12 +5,13 @@
     in memory                           [======================================)
 
 Only the last entries, the tail, are in memory. Appends and readers near the end of the log need nothing else. Any other
-search finds one page of the file by binary search, and remembers it for the next. The owner of an active segment moves
-entries from the tail to the file as they accumulate (`spill`). Like an append, that only writes to the page cache, and
-nothing relies on it after a crash, because recovery rebuilds the indexes of every segment with unsynced batches.
+search finds one page of the file by binary search, and remembers that page for the next search. The owner of an active
+segment moves entries from the tail to the file as they accumulate (`spill`). Like an append, that only writes to the
+page cache, and nothing relies on it after a crash, because recovery rebuilds the indexes of every segment with unsynced
+batches.
 
-The files have no checksum. A search skips a page that is unreadable or out of order, which is correct because any
-subset of the entries is an index too, and sets `is_damaged` so that the log asks for a repair.
+The files have no checksum. A search skips a page that is unreadable or out of order. That is correct, because any
+subset of the entries is an index too. The search also sets `is_damaged`, so that the log asks for a repair.
 
 Searches may run on any thread. A truncation makes a new index. Kafka's counterpart: AbstractIndex, which maps the file
 into memory; here a page fault would block the event loop.
@@ -35,11 +36,13 @@ PAGE_ENTRIES: Final = 256
 SPILL_ENTRIES: Final = 1024
 """How many index entries are written to the file at a time.
 
-They fill whole pages in both index files; to write part of a page, the kernel would read it first.
+The number is chosen to fill whole pages in both index files. Writing part of a page would make the kernel read the page
+first.
 """
 _OVERLAP: Final = 2
 """How many extra entries are read before and after an index page. A lookup may need the last two entries at or below
-its key, and they may lie on the previous page."""
+the offset or timestamp that it looks for. Those entries may lie on the previous page.
+"""
 
 Entries = TypeVar("Entries", OffsetIndex, TimeIndex)
 
@@ -56,7 +59,7 @@ class IndexedSegment(Protocol):
 
 
 class _Part(NamedTuple, Generic[Entries]):
-    """A run of consecutive index entries, with the position of its first entry in the whole index."""
+    """Some consecutive index entries, together with the number that the first of them has in the whole index."""
 
     start: int
     entries: Entries
@@ -69,10 +72,10 @@ class PagedIndex(Generic[Entries]):
     _OFFSET_COLUMN: ClassVar[int]
 
     def __init__(self, segment: IndexedSegment, entries: Entries) -> None:
-        """Creates an index with all of its `entries` in memory. The file counts as out of date."""
+        """Creates an index with all of its `entries` in memory. The index file is assumed to be out of date."""
         self._segment_reference = weakref.ref(segment)  # A cycle would keep the segment's files open.
         self.tail: Entries = entries
-        """The latest entries, which are in memory. The log's owner appends to them."""
+        """The latest entries, which are in memory. Appends to the log add their index entries here."""
         self._tail_part: _Part[Entries] = _Part(0, entries)
         self._written = 0
         self._page: _Part[Entries] | None = None
@@ -114,7 +117,9 @@ class PagedIndex(Generic[Entries]):
         return self
 
     def read_all(self) -> Entries:
-        """Returns a copy of all entries, for work that reads the whole segment anyway. Raises CorruptIndexError."""
+        """Returns a copy of all entries, for work that reads the whole segment anyway. Raises CorruptIndexError if the
+        index file is invalid.
+        """
         start, entries = self._tail_part
         entries = entries.part(0, len(entries))
         if not start:
@@ -149,7 +154,8 @@ class PagedIndex(Generic[Entries]):
         return bytes(data)
 
     def _find_part(self, column: int, key: int, wait: bool) -> _Part[Entries]:
-        """Returns the part of the index, either the in-memory tail or a page of the file, in which to search for `key`.
+        """Returns the part of the index in which to search for `key`: either the latest entries, which are in memory,
+        or a page of the file.
 
         Without `wait`, this raises BlockingIOError instead of waiting for the disk.
         """
@@ -199,7 +205,10 @@ class PagedIndex(Generic[Entries]):
         return index
 
     def spill(self) -> None:
-        """Moves entries to the file, if enough have accumulated. After an error they stay in memory."""
+        """Moves index entries from memory to the index file, if enough have accumulated.
+
+        If the write fails, the entries stay in memory.
+        """
         start, entries = self._tail_part
         first = self._written if start else 0
         stop = len(self) - len(self) % SPILL_ENTRIES
@@ -209,7 +218,10 @@ class PagedIndex(Generic[Entries]):
                 self._drop_written(stop)
 
     def write(self, *, sync: bool) -> None:
-        """Brings the file up to date. This may run on an executor, and the owner then calls `written`."""
+        """Brings the index file up to date.
+
+        This may run on an executor. The thread that owns the log then calls `written`.
+        """
         start, entries = self._tail_part
         if start and self._removed_file is None:
             try:
@@ -235,7 +247,8 @@ class PagedIndex(Generic[Entries]):
     def _write_end(self, first: int, entries: Entries) -> File:
         """Writes entries to the index file from entry number `first` on.
 
-        If the file was deleted, the new one begins with zeros, which searches treat as damage.
+        If the file was deleted, it is created again with zeros in place of the earlier entries, which searches treat as
+        damage.
         """
         file = self._removed_file or self._segment.files.open(self._segment.path(self.SUFFIX), create=True)
         position = first * entries.ENTRY.size

@@ -4,8 +4,8 @@
     | last_offset int64 | offset_delta int32 | timestamp int64 | coordinator_epoch int32
     | current_txn_first_offset int64 }*
 
-The CRC-32C covers the rest of the file. An entry keeps only the last batch of its producer, so after a restart a retry
-of an older one is looked up in the log (retried_batches.py). A file that is torn or damaged is removed; the state is
+The CRC-32C covers the rest of the file. An entry keeps only the last batch of its producer, so after a restart, a retry
+of an older batch is looked up in the log (retried_batches.py). A file that is torn or damaged is removed; the state is
 then rebuilt from an older snapshot and the log. Kafka's counterpart: ProducerStateManager's readSnapshot and
 writeSnapshot, SnapshotFile, the message ProducerSnapshot.
 """
@@ -99,7 +99,9 @@ def snapshot_offsets(names: Iterable[str]) -> list[int]:
 
 
 class ProducerSnapshots:
-    """The producer snapshot files in one log's folder. `offsets` lists them in ascending order."""
+    """The producer snapshot files in one log's folder. `offsets` has the offset of each snapshot, in ascending
+    order.
+    """
 
     def __init__(self, files: Files, directory: str, *, is_new: bool = False) -> None:
         self._files = files
@@ -148,7 +150,7 @@ class ProducerSnapshots:
     def write(self, offset: int, entries: Iterable[ProducerStateEntry], *, sync: bool) -> str:
         """Writes a producer snapshot, and returns its path.
 
-        A crash can tear an unsynced file, which its checksum then reveals.
+        A crash can tear an unsynced file, but the snapshot's checksum reveals that.
         """
         path = self.path(offset)
         entries = list(entries)
@@ -176,8 +178,9 @@ class ProducerSnapshots:
             self.delete(old)
 
     def mark_for_deletion(self, offset: int) -> str | None:
-        """Renames the snapshot of a deleted segment, to be removed later. Returns its new path; None if there is no
-        such file."""
+        """Renames the snapshot of a deleted segment, to be removed later. Returns the snapshot's new path; None if
+        there is no such file.
+        """
         if not self._forget(offset) or not self._files.exists(self.path(offset)):
             return None
         path = self.path(offset)

@@ -1,4 +1,4 @@
-"""Checksums of the bytes that a file should have, to compare them with what the disk has."""
+"""Checksums of the bytes that a file should have, for a comparison with the bytes that are really on the disk."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def checksum_range(position: int, data: Buffer) -> RangeChecksum:
 
 
 def is_on_disk(file: File, ranges: Iterable[RangeChecksum]) -> bool:
-    """Whether the bytes on the disk match these checksums, bypassing the page cache.
+    """Whether the bytes on the disk match these checksums. The reads bypass the page cache.
 
     The file must be synced, and cannot be used for other reads afterwards.
     """
@@ -38,7 +38,10 @@ def is_on_disk(file: File, ranges: Iterable[RangeChecksum]) -> bool:
 
 
 def cut_ranges(file: File, ranges: Iterable[RangeChecksum], end: int) -> tuple[RangeChecksum, ...]:
-    """Returns the checksums of the parts before `end`."""
+    """Returns the checksums that cover the file up to position `end`.
+
+    A byte range that crosses `end` is shortened, and its checksum is computed again.
+    """
     return tuple(
         each
         if each.position + each.size <= end

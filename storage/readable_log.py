@@ -1,11 +1,11 @@
-"""The read-only part of a log: lookups by offset, time and epoch. Safe on any thread, concurrently with the owner's
-changes.
+"""The read-only part of a log: lookups by offset, time and epoch. Safe on any thread, even while another thread changes
+the log.
 
 That is safe because `segments` is replaced, never mutated; each value is read once; segments and indexes keep the data
 that a reader holds (segment.py); and a slice keeps its file open (log_slice.py). A reader that finds a segment's file
 removed by retention or compaction retries with the current segments. A result may be slightly stale but never wrong: a
-read is bounded by the caller's `max_offset` and by the log end offset at its start. Kafka's counterpart: the reading
-half of UnifiedLog and LocalLog; KIP-74.
+read is bounded by the caller's `max_offset` and by the log end offset at the time when the read began. Kafka's
+counterpart: the reading half of UnifiedLog and LocalLog; KIP-74.
 """
 
 from __future__ import annotations
@@ -44,7 +44,9 @@ _BASE_OFFSET: Final = attrgetter("base_offset")
 
 
 class RemoteOffsetError(ApiError):
-    """The offset is in remote storage only. OFFSET_OUT_OF_RANGE would make a consumer skip records."""
+    """The offset is in remote storage only. The error code is KAFKA_STORAGE_ERROR, because OFFSET_OUT_OF_RANGE would
+    make a consumer skip records.
+    """
 
     def __init__(self, offset: int) -> None:
         super().__init__(ErrorCode.KAFKA_STORAGE_ERROR, f"offset {offset} is in tiered storage only")
@@ -89,7 +91,7 @@ class ReadableLog:
 
     @property
     def may_have_gaps(self) -> bool:
-        """Whether the log is compacted, or has been."""
+        """Whether offset gaps are normal in this log, because it is compacted or was compacted in the past."""
         return self.config.is_compacted or self.first_dirty_offset is not None
 
     def suspect(self, offset: int) -> None:
@@ -193,7 +195,8 @@ class ReadableLog:
     def locate_recent(self, start_offset: int, max_bytes: int, max_offset: int) -> tuple[File, int, int] | None:
         """A fast path of `read` for readers of the latest appends. Returns the file, position and size of the records.
 
-        Returns None unless the positions of both ends are already known without reading the file.
+        Returns None unless the file positions at which the records begin and end are already known without reading the
+        file.
         """
         segment = self.segments[-1]
         # The dictionary is taken once, because a truncation begins a new one.
@@ -208,7 +211,7 @@ class ReadableLog:
     def read_recent(
         self, start_offset: int, max_bytes: int, max_offset: int, copied_max: int
     ) -> tuple[File, int, int, Buffer | None] | None:
-        """A fast path of `read` for the active segment, which needs the C extension.
+        """A fast path of `read` for the active segment. It needs the C extension.
 
         Returns the file, position and size of the records, and their bytes if the size is at most `copied_max`. Returns
         None if `start_offset` is in another segment, or if the read would block.
@@ -292,8 +295,8 @@ class ReadableLog:
         return LogSlice(None, 0, 0, first_offset=offset, segments=segments, number=number, directory=self.log_dir)
 
     def start_of_gap(self, offset: int) -> int:
-        """Returns the first offset of the offset gap that contains `offset` or ends at it. Returns `offset` itself if
-        there is no such gap in the active segment.
+        """Returns the first offset of the offset gap that contains `offset` or ends just before it. Returns `offset`
+        itself if there is no such gap in the active segment.
 
         For example, if one batch ends with offset 9 and the next begins at 20, the result is 10 for the offsets 10 to
         20. This may block on the disk.
@@ -310,7 +313,7 @@ class ReadableLog:
     def check_batches(self, found: LogSlice, data: Buffer) -> None:
         """Verifies the batches that were read from a slice, and raises HoleError if they are damaged.
 
-        The node's own readers use this, because they cannot skip damage.
+        Code inside the node calls this after reading a log, because such code cannot skip damaged batches.
         """
         segment = found.segments[found.number]
         is_whole = found.position + len(data) >= segment.size
@@ -323,7 +326,11 @@ class ReadableLog:
                 raise HoleError(hole)
 
     def check_last_read(self) -> None:
-        """Asks for a check of the segment if the batches at `last_read_offset` are damaged. This blocks."""
+        """Checks the batches that a reader has last asked for (at `last_read_offset`), in case the reader is stuck
+        there.
+
+        If they are damaged, this requests a verification of their segment. This blocks on the disk.
+        """
         if (offset := self.last_read_offset) is not None:
             with suppress(OSError, ApiError, StorageError):  # The readers get these errors too.
                 found = self.read(offset, CHUNK_BYTES, max_offset=self.log_end_offset)
@@ -342,7 +349,8 @@ class ReadableLog:
     def _find_segments_with_aborts(self, segments: Sequence[Segment]) -> Sequence[Segment]:
         """Returns the segments that have aborted transactions, from a cache if possible.
 
-        A transaction's marker may be in any later segment, so without this list each read would have to visit them all.
+        A transaction's marker may be in any later segment, so without this list each read would have to visit all later
+        segments.
         """
         version = self._open_segments.aborts_version
         known_segments, known_version, found = self._with_aborts
@@ -410,14 +418,19 @@ class ReadableLog:
 
     @property
     def local_start_offset(self) -> int:
-        """The first offset that can be read. It lies above the log start offset only in a tiered log."""
+        """The first offset that can be read from the local disk. It lies above the log start offset only in a tiered
+        log.
+        """
         return max(self.log_start_offset, self.segments[0].base_offset)
 
     def is_remote(self, offset: int) -> bool:
         return self.config.is_tiered and self.log_start_offset <= offset < self.segments[0].base_offset
 
     def earliest_offset(self, *, is_local: bool = True) -> TimestampAndOffset:
-        """Returns the local start offset or the log start offset, with its leader epoch if that is known."""
+        """Returns the log's first offset, with its leader epoch if known.
+
+        This is the local start offset if `is_local`, and otherwise the log start offset.
+        """
         offset = self.local_start_offset if is_local else self.log_start_offset
         return TimestampAndOffset(NO_TIMESTAMP, offset, self.leader_epochs.epoch_for_offset(offset))
 

@@ -1,6 +1,6 @@
 """The fast path for a follower's appends.
 
-It passes each batch to `Log.append_next`, the leader's fast path, with its producer checks.
+Each batch goes through `Log.append_next`, which is the leader's fast path and includes the producer checks.
 """
 
 from __future__ import annotations
@@ -16,7 +16,9 @@ from storage.log import Log
 from storage.producer_entry import TRANSACTION_VERSION_UNKNOWN, VERIFIED_BY_LEADER, CommitMarker, TransactionBoundary
 
 _SINGLE_WRITES_MAX: Final = 16
-"""The most batches that are appended one by one. More are cheaper to append together, with one write."""
+"""The most batches that a follower appends one by one. If a fetch has more, appending them together with one write is
+cheaper.
+"""
 
 
 def append_replicated(log: Log, records: Buffer, leader_epoch: int, now_ms: int) -> int | None:

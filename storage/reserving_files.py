@@ -1,8 +1,11 @@
-"""A `Files` whose small writes succeed on a full disk: it shrinks the directory's reserve file, and writes again.
+"""A file system wrapper that lets small writes succeed on a full disk.
 
-The space is released in small steps, because the program that has filled the disk may take any that is left over. The
-metadata log and the directory's checkpoints are essential, and may use the whole reserve. Indexes and the other small
-files of partitions may use half. Records of partitions and metadata snapshots get none.
+Each log directory holds some space in reserve, in a placeholder file. When a write finds the disk full, the wrapper
+shrinks that file and repeats the write.
+
+The space is released in small steps, because the program that has filled the disk may take any free space that is left
+over. The metadata log and the directory's checkpoints are essential, and may use the whole reserve. Indexes and the
+other small files of partitions may use half. Records of partitions and metadata snapshots get none.
 """
 
 from __future__ import annotations
@@ -22,13 +25,13 @@ T = TypeVar("T")
 
 _METADATA_LOG: Final = f"{METADATA_TOPIC_NAME}-0/"
 _STEP_BYTES: Final = 16 << 10
-"""The extra reserve space that is released for a write, because file systems allocate whole blocks and need some for
-metadata.
+"""How much reserved disk space is released for a write, in addition to the write's own size. File systems allocate
+whole blocks, and also need space for their metadata.
 """
 
 
 def with_reserves(files: Files, spaces: Mapping[str, DiskSpace]) -> Files:
-    """Wraps `files` so that small writes on a full disk can use their directory's reserve.
+    """Wraps `files` so that small writes on a full disk can use their log directory's reserved space.
 
     `spaces` is keyed by directory path.
     """
@@ -63,7 +66,7 @@ class _ReservingFiles:
     def retry(self, path: str, size: int, write: Callable[[], T], *, is_essential: bool = False) -> T:
         """Calls `write`, which writes `size` bytes and must be repeatable.
 
-        While the disk is full, it releases reserve space and tries again.
+        While the disk is full, this releases some of the log directory's reserved space, and tries again.
         """
         size += _STEP_BYTES
         while True:

@@ -2,11 +2,11 @@
 
 Three rules apply in order. First, segments below the log start offset are deleted under any policy. With the policy
 `delete`, segments beyond retention.bytes follow, and then those older than retention.ms. A segment's age comes from its
-largest timestamp or, if it has none, from the file's modification time. So a record with a future timestamp keeps its
-segment and all later ones from expiring (KAFKA-18929). A non-empty active segment can be deleted too, and the log then
-rolls first. The first rule deletes the active segment only on a full disk. A tiered log applies local.retention.bytes
-and local.retention.ms instead, and only to segments that are in remote storage. Kafka's counterpart:
-UnifiedLog.deleteOldSegments.
+largest timestamp or, if it has none, from the file's modification time. So a record with a future timestamp prevents
+the expiry of its segment and of all later ones (KAFKA-18929). A non-empty active segment can be deleted too, and the
+log then rolls first. The first rule deletes the active segment only on a full disk. A tiered log applies
+local.retention.bytes and local.retention.ms instead, and only to segments that are in remote storage. Kafka's
+counterpart: UnifiedLog.deleteOldSegments.
 """
 
 from __future__ import annotations
@@ -21,7 +21,9 @@ from storage.segment import Segment
 logger = logging.getLogger(__name__)
 
 _CLOCKS_APART_MS: Final = 3_600_000
-"""How far in the future a timestamp must be to get a warning. Less is ordinary clock skew."""
+"""How far in the future a record's timestamp must be before retention logs a warning. A smaller difference counts as
+ordinary clock skew.
+"""
 EXPIRY_PERIODS: Final = 10
 
 Rule = Callable[[Segment, "Segment | None"], bool]
@@ -71,7 +73,7 @@ def expiry_period(segment: Segment, config: LogConfig) -> int:
 
     Compaction merges only segments of the same period. The reason is that a merged segment expires only when its newest
     record does, so merging delays the expiry of its older records. Kafka has no such rule, and keeps merging newer
-    segments into the oldest one. There, the old keys of a small `compact,delete` topic never expire.
+    segments into the oldest one. In Kafka, the old keys of a small `compact,delete` topic never expire.
     """
     if not config.deletes_old_segments or config.retention_ms < 0:
         return 0

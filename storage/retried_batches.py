@@ -1,8 +1,8 @@
 """Reads a producer's recent batches from the log, to recognize the retry of a batch that the producer snapshot lacks.
 
 A snapshot has one batch per producer, but five may be unacknowledged when a node stops. Apache Kafka rejects a retry of
-any of the earlier four as out of order. That is fatal to librdkafka, and the Java producer writes them again in a new
-epoch.
+any of the earlier four as out of order. That is fatal to librdkafka, and the Java producer writes those batches again
+in a new epoch.
 """
 
 from __future__ import annotations
@@ -19,21 +19,23 @@ from storage.readable_log import floor_of
 from storage.segment import Segment
 
 SEARCHED_BYTES_MAX: Final = 32 << 20
-"""The most bytes that are searched for a retried batch.
+"""The most bytes of a log that are searched for the original of a retried batch.
 
-The search blocks appends, and batches that were in flight together lie close to each other.
+A limit is needed because appends wait during the search. A short search is enough, because a producer's in-flight
+batches lie close to each other in the log.
 """
 BATCH_COST_BYTES: Final = 1024
-"""How many bytes each batch counts as in the limit SEARCHED_BYTES_MAX, for the cost of decoding it. This also bounds
-the time for a search through many small batches.
+"""A fixed cost per batch, in bytes, that counts toward the search limit SEARCHED_BYTES_MAX.
+
+It stands for the work of decoding the batch, and so also bounds the time for a search through many small batches.
 """
 
 
 def load_earlier_batches(entry: ProducerStateEntry, retry: RecordBatch, segments: Sequence[Segment]) -> None:
     """Adds a producer's earlier batches from the log to `entry`, so that `retry` can be recognized as a duplicate.
 
-    The search goes backwards, and stops at the original of `retry` or when the entry is full. No part of the log is
-    read twice.
+    The search goes backwards, and stops at the original of `retry` or when `entry` holds five batches. No part of the
+    log is read twice.
     """
 
     def is_needed() -> bool:
@@ -56,9 +58,10 @@ def load_earlier_batches(entry: ProducerStateEntry, retry: RecordBatch, segments
 
 
 def find_timestamp(batch: BatchMetadata, segments: Sequence[Segment]) -> int:
-    """Returns a batch's timestamp, for the response to its retry.
+    """Returns the timestamp of an appended batch, for the response to a producer that has sent the batch again.
 
-    For a batch from a snapshot this reads the log, and returns NO_TIMESTAMP if the batch is gone.
+    A producer snapshot does not store this timestamp. So if `batch` came from a snapshot, this reads the log, and
+    returns NO_TIMESTAMP if the batch is no longer there.
     """
     if batch.timestamp != NO_TIMESTAMP or batch.first_offset < segments[0].base_offset:
         return batch.timestamp

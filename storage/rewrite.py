@@ -13,15 +13,16 @@ Linux also keeps the error of a failed background write for the file's next sync
 leaves such errors in many files, so a start after a failure collects them before step 1 (`clear_old_errors`). Any later
 error is a new one.
 
-A full copy-on-write disk can refuse step 1, and Btrfs may answer step 2 from the page cache. Such data stays unsynced
-until a flush has written it.
+A full copy-on-write disk can refuse step 1, and Btrfs may answer step 2 from the page cache. Such data counts as
+unsynced until a flush has written it.
 
 Dropping the cached pages, truncating, or writing with O_DIRECT would also work on ext4. But the cache may hold the only
 copy of acknowledged records, and each of these methods discards that copy before the data is on disk.
 
-Step 2 waits for the disk. So after an ordinary kill, a start does it only within a `CheckBudget`, and leaves the rest
-to each log's first flush, which moves the recovery point. A file that is in use cannot be replaced, so a mismatch there
-fails the directory like a failed sync. The next start then has no limit, and checks everything.
+Step 2 waits for the disk. So after an ordinary kill, a starting node reads back only as much as its `CheckBudget`
+allows. The rest is left to each log's first flush, which moves the recovery point. A file that is in use cannot be
+replaced, so a mismatch during that flush takes the directory offline, like a failed sync. The next start then has no
+limit, and checks everything.
 """
 
 from __future__ import annotations
@@ -49,17 +50,19 @@ logger = logging.getLogger(__name__)
 
 START_CHECK_BYTES: Final = 16 << 20
 LOG_CHECK_BYTES_MIN: Final = 1 << 20
-"""The minimum number of bytes that checking one log deducts from a `CheckBudget`.
+"""The minimum number of bytes that one log uses up from a `CheckBudget`, when its recovered data is read back at
+startup.
 
-The log's sync takes about as long as reading back this many bytes.
+There is a minimum because each log must also be synced, which takes about as long as reading this many bytes.
 """
 _WRITE_ERRORS: Final = UNREADABLE | DISK_FULL
 
 
 class CheckBudget:
-    """How many bytes of recovered data a start may read back from the disk, in one log directory.
+    """The number of bytes that a starting node may read back from one log directory, to verify that the data found by
+    crash recovery is on the disk.
 
-    Threads share it without a lock. At worst, a race lets one more log be checked.
+    Threads share the budget without a lock. At worst, a race lets one more log be checked.
     """
 
     def __init__(self, size: int, *, may_have_failed_sync: bool = False) -> None:
@@ -77,17 +80,19 @@ class CheckBudget:
 
 
 AFTER_FAILED_SYNC: Final = CheckBudget(UNLIMITED, may_have_failed_sync=True)
-"""An unlimited budget, with which all recovered data is read back.
+"""An unlimited budget: after a crash, all recovered data is read back to verify that it is on the disk.
 
-This is the safe default. A smaller budget is used only if the run state file shows that no disk has failed in the
-previous run.
+This is the safe default. A smaller budget is used only if the node's previous run has left its run state file, which
+shows that no disk has failed.
 """
 
 
 def choose_check_budget(files: Files, log_dir: str) -> CheckBudget:
-    """Returns how much recovered data a start may read back in a log directory.
+    """Returns how much data a starting node may read back in a log directory, to verify that the data found by crash
+    recovery is on the disk.
 
-    There is no limit if the run state file is missing, because a node removes it when a disk fails.
+    There is no limit if the run state file (broker/node/run_state.py) is missing, because a node removes that file when
+    a disk fails.
     """
     return CheckBudget(START_CHECK_BYTES) if files.exists(f"{log_dir}/{RUN_STATE}") else AFTER_FAILED_SYNC
 
@@ -106,7 +111,7 @@ def clear_old_errors(files: Files, directory: str, names: Iterable[str]) -> None
     OSError.
 
     A file with such an error must be written again. This function does that for indexes and other small files. For
-    `.log` files it is left to the caller, which rewrites their unsynced batches.
+    `.log` files, the caller must rewrite the unsynced batches.
     """
     failed = RewrittenData(files)
     for name in names:
@@ -130,7 +135,9 @@ class NoSpaceForCopyError(OSError):
 
 
 class RewrittenData:
-    """Tracks the data of one log that crash recovery has written again, until it has been verified on the disk."""
+    """Tracks the data of one log that crash recovery has written again, until that data has been read back from the
+    disk and verified.
+    """
 
     def __init__(self, files: Files) -> None:
         self._files = files
@@ -142,7 +149,7 @@ class RewrittenData:
         """
         self._size = 0
         self._is_refused = False
-        """Whether a full disk has refused a write in place, or its sync."""
+        """Whether rewriting the recovered data in place, or syncing it, has failed because the disk is full."""
 
     @property
     def is_empty(self) -> bool:
@@ -151,7 +158,8 @@ class RewrittenData:
     def rewrite_batches(self, segment: Segment, position: int, data: Buffer) -> None:
         """Writes recovered batches again in place, and remembers their checksum.
 
-        `data` must be the bytes that the caller has read and checked, since a second read could find the pages evicted.
+        `data` must be the bytes that the caller has read and checked, because the page cache may have dropped them by
+        the time of a second read.
         """
         if not segment.rewritten:
             self._segments.append(segment)
@@ -173,7 +181,8 @@ class RewrittenData:
 
     @contextmanager
     def _allowing_full_disk(self) -> Iterator[None]:
-        """Records a full disk instead of raising the error.
+        """A context manager that catches the error for a full disk, and only notes that the rewrite must be repeated
+        later.
 
         A copy-on-write file system needs space even for a write in place, but a node has to start on a full disk.
         """
@@ -187,7 +196,7 @@ class RewrittenData:
     def check_or_copy(self, directory: str, budget: CheckBudget) -> None:
         """Syncs the rewritten data, reads it back, and replaces any file that does not match with a copy.
 
-        The log must not be in use yet. Does nothing if the budget is too small. Raises OSError.
+        The log must not be in use yet. Does nothing if `budget` does not allow reading that much data. Raises OSError.
         """
         if self.is_empty or not budget.take(self._size):
             return
@@ -209,7 +218,8 @@ class RewrittenData:
             self.clear()
 
     def check(self, directory: str, log_dir: str) -> None:
-        """Syncs the rewritten data of a log in use, and reads it back from the disk. This works on any thread.
+        """Syncs the data that crash recovery has written again, and reads it back from the disk. The log may already be
+        in use. This works on any thread.
 
         Raises StorageError after a mismatch, DiskFullError while the disk still refuses the rewrite, and OSError.
         """
@@ -231,9 +241,9 @@ class RewrittenData:
             )
 
     def _repeat_writes(self, small_files: Iterable[str]) -> None:
-        """Repeats the rewrites that a full disk refused, from the page cache.
+        """Repeats the writes of recovered data that failed on a full disk. The data is taken from the page cache.
 
-        The check that follows notices if the cached data has changed.
+        If the cached data has changed meanwhile, the caller's checksum comparison notices that afterwards.
         """
         for path in small_files:
             with suppress(FileNotFoundError):
@@ -254,7 +264,10 @@ class RewrittenData:
 
 
 def bring_to_disk(files: Files, path: str, ranges: Sequence[RangeChecksum]) -> None:
-    """Syncs a file, reads the ranges back, and replaces the file with a copy if they do not match.
+    """Makes sure that some byte ranges of a file are really on the disk.
+
+    This syncs the file, and reads the ranges back. If they do not match their checksums, the file is replaced with a
+    copy.
 
     The ranges must just have been written, and nothing else may use the file. Raises OSError.
     """
@@ -301,7 +314,7 @@ def _replace(files: Files, path: str, copy: str, ranges: Sequence[RangeChecksum]
 def _keep_modified_time(files: Files, path: str, modified_ms: int) -> None:
     """Restores a file's modification time, which retention and producer expiry rely on.
 
-    Errors are ignored, since only the file's owner may set it.
+    Errors are ignored, since only the file's owner may set the time.
     """
     with suppress(OSError):
         files.set_modified_ms(path, modified_ms)
@@ -310,7 +323,7 @@ def _keep_modified_time(files: Files, path: str, modified_ms: int) -> None:
 def _read_small_file(files: Files, path: str) -> bytes:
     """Returns a file's content.
 
-    A missing or unreadable file counts as empty, and is left to the code that rebuilds it.
+    A missing or unreadable file counts as empty, and other code rebuilds it later.
     """
     try:
         return files.read_bytes(path)

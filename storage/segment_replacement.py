@@ -1,12 +1,13 @@
-"""Replaces segments with a cleaned one, in crash-safe steps.
+"""Replaces old segments with the segment that compaction or a repair has written, in crash-safe steps.
 
     1  *.cleaned -> *.swap      From now on a restart finishes the replacement (leftovers.py).
     2  old ones  -> *.deleted   The log reads the new segment from its *.swap.
     3  *.swap    -> final
 
-After each step the names are synced. Only the log's owner renames: it may delete or truncate the log between two steps,
-and a late thread must not find other files under the old names. Blocking calls are left to an executor. Readers on
-other threads may still hold the old segments: they keep open files, and retry if a name is gone (readable_log.py).
+After each step the log's folder is synced. Only the thread that owns the log renames files. That thread may delete or
+truncate the log between two steps, so a delayed rename on another thread could hit different files with the same names.
+Blocking calls are left to an executor. Readers on other threads may still hold the old segments: they keep open files,
+and retry if a name is gone (readable_log.py).
 
 Kafka's counterpart: LocalLog.replaceSegments.
 """
@@ -29,13 +30,17 @@ if TYPE_CHECKING:
     from storage.log import Log
 
 SET_ASIDE_AT_ONCE: Final = 16
-"""How many old segments are renamed in one step, which takes well below a millisecond."""
+"""How many old segments are renamed in one step of a segment replacement. Such a step takes well below a
+millisecond.
+"""
 
 Wait = Callable[[], None]
 
 
 class SegmentReplacement:
-    """The step-by-step replacement of old segments with a cleaned one. Create it with `begin`."""
+    """The step-by-step replacement of old segments with a compacted or repaired segment. Create an instance with
+    `begin`.
+    """
 
     def __init__(self, log: Log, old: Sequence[Segment], new: Segment) -> None:
         self._log = log
@@ -46,7 +51,7 @@ class SegmentReplacement:
 
     @classmethod
     def begin(cls, log: Log, old: Sequence[Segment], new: Segment) -> SegmentReplacement | None:
-        """Starts replacing the `old` segments with one from `load_cleaned`.
+        """Starts replacing the `old` segments with the segment `new`, which comes from `load_cleaned`.
 
         Does nothing and returns None if any of the `old` segments is no longer a closed segment of the log.
         """
@@ -58,9 +63,10 @@ class SegmentReplacement:
         return log.replacement
 
     def advance(self, now_ms: int) -> Wait | None:
-        """Takes the next step. Returns the job that an executor must run before the following step, or None at the end.
+        """Takes the next step of the segment replacement. Returns the job that an executor must run before the
+        following step, or None at the end.
 
-        Raises StorageError; if it is a TransientStorageError, the same step can be tried again.
+        Raises StorageError on failure. After a TransientStorageError, the same step can be tried again.
         """
         log = self._log
         if log.failure is not None:
@@ -79,7 +85,9 @@ class SegmentReplacement:
         return wait
 
     def finish(self, now_ms: int) -> None:
-        """Runs all remaining steps synchronously. An executor may still be running the previous step's job."""
+        """Runs all remaining steps synchronously. This is safe even while an executor is still running the previous
+        step's job.
+        """
         wait: Wait | None = self._wait
         while wait is not None:
             wait()
@@ -129,8 +137,9 @@ class SegmentReplacement:
 
 
 def load_cleaned(log: Log, base_offset: int, size: int) -> Segment:
-    """Loads the finished .cleaned segment at `base_offset`. This reads files, so run it on an executor. Raises OSError,
-    or CorruptIndexError for invalid indexes."""
+    """Loads the segment at `base_offset` that compaction or a repair has written as `.cleaned` files. This reads files,
+    so run it on an executor. Raises OSError, or CorruptIndexError for invalid indexes.
+    """
     segment = log.segment_at(base_offset, size)
     segment.ending = CLEANED
     found = segment.file().size()

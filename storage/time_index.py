@@ -74,7 +74,7 @@ class TimeIndex:
         return words.tobytes()
 
     def maybe_append(self, timestamp: int, offset: int) -> None:
-        """Adds an entry if its timestamp is larger than that of the last one."""
+        """Adds an entry to the index, but only if `timestamp` is larger than the timestamp of the last entry."""
         if timestamp > (self.timestamps[-1] if self.timestamps else NO_TIMESTAMP):
             self.relative_offsets.append(offset - self.base_offset)
             self.timestamps.append(timestamp)
@@ -88,10 +88,11 @@ class TimeIndex:
         return self.relative_offsets if number else self.timestamps
 
     def lookup(self, timestamp: int) -> int:
-        """Returns the offset at which to start searching for `timestamp`. No earlier record has a later timestamp.
+        """Returns the offset at which to start searching for `timestamp`. No record before that offset has a timestamp
+        above `timestamp`.
 
         The result is one index entry earlier than necessary, so that it is safe even if one entry is damaged. Without a
-        suitable entry, it is the base offset.
+        suitable entry, the result is the segment's base offset.
         """
         slot = bisect_right(self.timestamps, timestamp)
         return self.base_offset + self.relative_offsets[slot - 2] if slot > 1 else self.base_offset

@@ -70,7 +70,7 @@ def largest_in_batch(batch: RecordBatch, start_offset: int, max_decompressed_byt
 def largest_from(segments: Sequence[Segment], start_offset: int, max_decompressed_bytes: int) -> int:
     """Returns the largest timestamp of the records from `start_offset` on.
 
-    A segment's batches are read only if its record with the largest timestamp lies before `start_offset`.
+    A segment's batches are read only if the segment's largest timestamp belongs to a record before `start_offset`.
     """
     largest = NO_TIMESTAMP
     for segment, following in zip(segments, [*segments[1:], None], strict=True):
@@ -97,7 +97,8 @@ def _batch_start(segment: Segment, offset: int) -> int:
 def first_with_largest(
     segments: Sequence[Segment], start_offset: int, max_decompressed_bytes: int
 ) -> TimestampAndOffset | None:
-    """Finds the first record with the largest timestamp, from `start_offset` on. Kafka also considers earlier records.
+    """Finds the first record with the largest timestamp, from `start_offset` on. Kafka differs: it also considers
+    records before `start_offset`.
 
     If no record has a timestamp, all timestamps are -1, and the result is the first record.
     """

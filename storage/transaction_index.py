@@ -7,8 +7,8 @@ is stored with the marker's segment, even if its transaction began in an earlier
 log's last stable offset just after the marker. So a search for the aborted transactions below some offset can stop at
 the first entry whose last stable offset is at least that high.
 
-The file exists only if the segment has an aborted transaction; entries go to it as they come. Kafka's counterpart:
-TransactionIndex, AbortedTxn; KIP-98.
+The file exists only if the segment has an aborted transaction. Each entry is written when its transaction is aborted.
+Kafka's counterpart: TransactionIndex, AbortedTxn; KIP-98.
 """
 
 from __future__ import annotations
@@ -35,12 +35,12 @@ class AbortedTransaction(NamedTuple):
 
     @property
     def decided_up_to(self) -> int:
-        """An offset below which no transaction was still open after this one was aborted. So all later entries of the
-        index have their first offset at or above it.
+        """An offset below which no transaction was still open after this transaction was aborted. So all later entries
+        of the transaction index have their first offset at or above this offset.
 
-        Normally this is the entry's last stable offset. It is capped at the offset after the marker, because an Apache
-        Kafka follower can store a last stable offset that is too high. That happens when the follower appends several
-        transactions of one producer at once.
+        Normally this is the entry's last stable offset. The value is capped at the offset after the marker, because an
+        Apache Kafka follower can store a last stable offset that is too high. That happens when the follower appends
+        several transactions of one producer at once.
         """
         return min(self.last_stable_offset, self.last_offset + 1)
 
@@ -49,9 +49,10 @@ class AbortedTransaction(NamedTuple):
 
 
 class TransactionIndex(Sequence[AbortedTransaction]):
-    """A segment's aborted transactions, kept in the file's encoding, which takes a sixth of the memory of a list.
+    """A segment's aborted transactions.
 
-    Other threads may read it while the owner appends.
+    They are kept in memory in the same encoding as in the `.txnindex` file, which takes a sixth of the memory of a
+    Python list. Other threads may read the index while one thread appends to it.
     """
 
     __slots__ = ("_data",)

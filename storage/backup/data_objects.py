@@ -1,5 +1,5 @@
-"""Encodes and checks data objects, which hold the record batches of many partitions. A *range* is a run of consecutive
-batches of one partition.
+"""Encodes and checks a backup's data objects: the files in the object store that hold the record batches of many
+partitions. A *range* is a run of consecutive batches of one partition.
 
     header (encoding.py)  ranges  (size: uint32, CRC-32C: uint32) for each range  count: uint32  CRC-32C: uint32
 
@@ -22,10 +22,12 @@ from storage.backup.points import Range
 RANGE_BYTES_MAX: Final = 8 << 20
 """The target size of one partition's range of batches in a data object.
 
-A range can exceed it by its last batch, or by the distance between two entries of the offset index.
+A range can exceed this size by one batch, or by the distance between two entries of the offset index.
 """
 OBJECT_BYTES_MAX: Final = 64 << 20
-"""The target size of a data object. An object can exceed it by its last range of batches."""
+"""The target size of a data object, which is a file of record batches in the backup. The last range of batches in an
+object may take the object over this size.
+"""
 
 _DATA: Final = b"D"
 _ENTRY: Final = struct.Struct(">II")
@@ -35,14 +37,17 @@ EMPTY_OBJECT_BYTES: Final = HEADER.size + _COUNT.size + CHECKSUM.size
 
 
 class DataObjectEncoder:
-    """Encodes one object as a stream. Afterwards `entries` has the position, size and checksum of each range."""
+    """Encodes one data object of a backup as a stream of bytes.
+
+    After encoding, `entries` has the position, size and checksum of each range of batches in the object.
+    """
 
     def __init__(self) -> None:
         self.entries: list[tuple[int, int, int]] = []
         self.size = 0
 
     def encode(self, ranges: Iterable[Iterable[Buffer]]) -> Iterator[Buffer]:
-        """Yields the bytes of the object. Each range is given as its chunks."""
+        """Yields the bytes of the data object. Each item of `ranges` is one partition's batches, as chunks of bytes."""
         header = encode_header(_DATA)
         self.entries, position = [], len(header)
         yield header
@@ -60,7 +65,10 @@ class DataObjectEncoder:
 
 
 def check_range(expected: Range, data: Buffer) -> None:
-    """Checks downloaded bytes against a range's size and checksum. Raises BackupFormatError if they do not match."""
+    """Checks a downloaded range of batches against the size and checksum in `expected`.
+
+    Raises BackupFormatError if either differs.
+    """
     if len(data) != expected.size or crc32c(data) != expected.crc:
         offsets = f"offsets {expected.start_offset} to {expected.end_offset - 1}"
         raise BackupFormatError(f"{expected.key} is damaged at byte {expected.position}: wrong checksum of {offsets}")

@@ -1,4 +1,4 @@
-"""Encodes and decodes points and metadata objects.
+"""Encodes and decodes a backup's points and metadata objects.
 
 Every object of a backup begins with the same 8 bytes, and ends with a checksum:
 
@@ -38,7 +38,9 @@ _BACKUP_ID: Final = b"I"
 
 
 class BackupFormatError(Exception):
-    """An object of a backup is missing, damaged, or of a later format. The message names it."""
+    """An object of a backup is missing, damaged, or in a newer format than this release reads. The message names the
+    object.
+    """
 
 
 class _Metadata(msgspec.Struct, frozen=True):

@@ -39,7 +39,9 @@ _KEY_BYTES: Final = 32
 _READ_ATTEMPTS: Final = 3
 _INFO: Final = b"barnabas backup object "
 _CHUNKS_PER_PART: Final = 16
-"""How many chunks of an upload are encrypted at a time. This keeps its memory use close to that of a plain upload."""
+"""How many chunks of an upload are encrypted at a time. With this limit, an encrypted upload needs little more memory
+than an unencrypted one.
+"""
 
 
 class EncryptedStore:
@@ -76,9 +78,10 @@ class EncryptedStore:
         return data
 
     def get_at_most(self, key: str, position: int, size: int) -> Buffer:
-        """Returns up to `size` decrypted bytes from `position`.
+        """Returns up to `size` decrypted bytes of an object, starting at `position`.
 
-        Raises PartlyCorruptError if chunks fail authentication.
+        Objects are encrypted in chunks. Raises PartlyCorruptError if a chunk in the requested range fails
+        authentication.
         """
         if not size:
             return b""
@@ -163,7 +166,10 @@ def _nonce(number: int, plain_bytes: int) -> bytes:
 
 
 def _decrypt_chunks(cipher: AESGCM, first: int, stored: memoryview) -> tuple[memoryview, list[int]]:
-    """Decrypts chunks, and returns the plaintext and the numbers of the damaged chunks, which are filled with 0xFF."""
+    """Decrypts consecutive chunks of an encrypted object. `first` is the number of the first chunk in `stored`.
+
+    Returns the plaintext, and the numbers of the damaged chunks. A damaged chunk's plaintext is filled with 0xFF.
+    """
     plain, damaged, size = memoryview(bytearray(len(stored))), [], 0
     for number, start in enumerate(range(0, len(stored), STORED_CHUNK_BYTES), first):
         chunk = stored[start : start + STORED_CHUNK_BYTES]

@@ -43,7 +43,8 @@ def encode_envelope_header(key: str, secret_id: bytes, salt: bytes) -> bytes:
 def read_secret_id(start: Buffer) -> bytes | None:
     """Returns the id of the secret that encrypted an object, given the object's first bytes.
 
-    Returns NO_SECRET for an unencrypted object, and None if the header is damaged or of a later format.
+    Returns NO_SECRET for an unencrypted object, and None if the header is damaged or in a newer format than this
+    release reads.
     """
     if len(start) >= HEADER_BYTES:
         magic, _, version, secret_id, _ = _FIELDS.unpack_from(start)

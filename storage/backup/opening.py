@@ -1,4 +1,6 @@
-"""Opens the backup in an object store, with its secret or without one. Every reader and writer goes through here."""
+"""Opens the backup in an object store, with or without an encryption secret. Every reader and writer goes through
+here.
+"""
 
 from __future__ import annotations
 
@@ -24,10 +26,11 @@ def open_backup(store: ObjectStore, secret: BackupSecret | None) -> ObjectStore:
 
 
 class PlainStore:
-    """Wraps the store of a backup that is opened without a secret. Reading an encrypted object reports the missing
-    secret, instead of what would look like damage.
+    """Wraps the object store of a backup that is opened without an encryption secret.
 
-    Range reads need no such check, because a reader must first have read a backup point to know the range.
+    If `get` finds an encrypted object, it reports that the secret is missing. Without this check, the object would look
+    damaged. Reads of byte ranges are not checked, because a reader learns each range from a backup point that it has
+    fetched with `get`.
     """
 
     def __init__(self, store: ObjectStore) -> None:

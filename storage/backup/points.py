@@ -28,12 +28,14 @@ def point_key(number: int) -> str:
 
 
 def object_key(prefix: str, number: int, unique: Uuid) -> str:
-    """Returns the key of a data or metadata object that is uploaded for the point with this number."""
+    """Returns the key of a data or metadata object in the object store. `number` is the backup point for which the
+    object is uploaded.
+    """
     return f"{prefix}{number:0{_DIGITS}d}-{unique.hex()}"
 
 
 def number_of(key: str) -> int | None:
-    """Returns the point number in a key; None if the key is not of this format."""
+    """Returns the backup point number in an object's key, or None if the key is not in the backup's format."""
     digits = key.rpartition("/")[2].partition("-")[0]
     return int(digits) if len(digits) == _DIGITS and digits.isascii() and digits.isdigit() else None
 
@@ -41,7 +43,7 @@ def number_of(key: str) -> int | None:
 class Range(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """A run of whole batches of one partition, stored in a data object of the backup.
 
-    It has all batches whose last offset is in [start_offset, end_offset).
+    The range has all batches whose last offset is in [start_offset, end_offset).
     """
 
     start_offset: int
@@ -68,7 +70,7 @@ class Gap(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class PartitionBackup(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
-    """The state of one partition at a backup point. Partitions that have never had a record are omitted."""
+    """The state of one partition at a backup point. A backup point omits partitions that have never had a record."""
 
     topic_id: Uuid
     partition: int
@@ -76,28 +78,34 @@ class PartitionBackup(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     """The epoch of the leader that reported this partition's state."""
     log_start_offset: int = 0
     tiered_end_offset: int = 0
-    """The offset below which records are in tiered storage, and so need not be in `ranges`."""
+    """The offset below which records are in tiered storage. The backup does not need its own copy of those records."""
     end_offset: int = 0
-    """The partition's high watermark. It can be higher than the end of `ranges`, if compaction or retention has removed
-    the last batches.
+    """The partition's high watermark. It can be higher than the end of the backed-up batches (`ranges`), if compaction
+    or retention has removed the last batches.
     """
     is_final: bool = False
-    """Whether the leader reported this state while shutting down, so that no more records follow in its epoch."""
+    """Whether the leader reported this state while shutting down, in which case no more records follow in this leader
+    epoch.
+    """
     ranges: tuple[Range, ...] = ()
     """The backed-up ranges of batches, ascending and disjoint.
 
     The first may begin before `start_offset`. An incremental point lists only the new ranges.
     """
     removed: tuple[int, ...] = ()
-    """The start offsets of the ranges that were removed since the previous point. Empty in a full point."""
+    """The start offsets of the ranges of batches that have left the backup since the previous backup point.
+
+    Empty in a full backup point.
+    """
     gaps: tuple[Gap, ...] = ()
     """The offset ranges that the backup lacks, ascending and disjoint.
 
     Even an incremental point lists all gaps that end after `start_offset`.
     """
     needs_upload: bool = False
-    """Whether the whole partition must be uploaded again, because its log may differ from the batches in `ranges`. For
-    example, a restore may have skipped damaged batches."""
+    """Whether the whole partition must be uploaded again, because its log may differ from the batches in the backup.
+    For example, a restore may have skipped damaged batches.
+    """
     chosen_epoch: int = -1
     """The leader epoch in which diverged replicas of this partition were last reconciled, or -1 if they never were.
 
@@ -111,7 +119,7 @@ class PartitionBackup(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
 
     @property
     def start_offset(self) -> int:
-        """The first offset that a restore takes from `ranges`."""
+        """The first offset that a restore takes from the backed-up batches (`ranges`)."""
         return max(self.log_start_offset, self.tiered_end_offset)
 
 
@@ -119,14 +127,14 @@ class ClockStep(msgspec.Struct, frozen=True, array_like=True):
     """A backward jump of the clock between two consecutive backup points (times.py)."""
 
     number: int
-    """The first point after the step."""
+    """The number of the first backup point after the clock jumped back."""
     before_ms: int
     after_ms: int
     end: int = 0
     """The number of the first backup point after the clock jumped forward again, or 0 if it has not. `end_ms` is the
     time of that point.
 
-    A forward jump shows that the clock was right before it jumped back, and was then behind for a while.
+    A forward jump shows that the backward jump was the error: the clock was behind between the two jumps.
     """
     end_ms: int = 0
 
@@ -134,7 +142,7 @@ class ClockStep(msgspec.Struct, frozen=True, array_like=True):
 class BrokerSettings(msgspec.Struct, frozen=True, omit_defaults=True):
     """One broker's cluster-level settings, as stored in a backup point.
 
-    They are stored because the metadata lacks the settings in the broker's properties file.
+    The backup stores them separately, because settings from a broker's properties file are not in the cluster metadata.
     """
 
     id: int
@@ -147,29 +155,32 @@ class BrokerSettings(msgspec.Struct, frozen=True, omit_defaults=True):
 class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     number: int
     base: int
-    """The number of the latest full point, which may be this one."""
+    """The number of the latest full backup point, on which this point builds. A full point has its own number here."""
     base_time_ms: int = 0
-    """The time of the full point `base`. It is 0 in a full point, and in points from older releases.
+    """The time of the full backup point on which this point builds (`base`). The value is 0 in a full point, and in
+    points from older releases.
 
     A reader compares this value with the time stored in the full point. If they differ, the two points come from
     different stores. No other field would reveal the mix-up, because a backup keeps its point numbers, generation and
     secret when it moves to another store.
     """
     oldest: int = FIRST_NUMBER
-    """The number of the oldest point that can be restored, which is always a full point.
+    """The number of the oldest backup point that can be restored, which is always a full point.
 
     Expiry raises this number before it deletes anything.
     """
     time_ms: int
-    """The time at which the point was taken, by the clock of the broker that wrote it. That clock may have jumped, so
-    use `times.time_of` to compare points.
+    """The time at which the backup point was taken, by the clock of the broker that wrote it. That clock may have
+    jumped, so use `times.time_of` to compare points.
     """
     clock_steps: tuple[ClockStep, ...] = ()
     cluster_id: str
     generation: str
-    """Identifies the backup's history: the cluster id at first, and a new id after each restore."""
+    """Identifies the lifetime of the cluster that writes the backup. It is the cluster id at first, and each restore
+    replaces it with a new id.
+    """
     generation_start: int
-    """The number of the first point of this generation.
+    """The number of the first backup point of this generation. Each restore begins a new generation.
 
     Expiry never deletes the first point of the latest generation.
     """
@@ -198,29 +209,34 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     next_producer_id: int = 0
     """The next unallocated producer id.
 
-    Like `highest_leader_epoch`, it can be newer than the metadata object, which is not uploaded again when only these
-    two change.
+    This field and `highest_leader_epoch` can be newer than the backup's copy of the cluster metadata. That copy is not
+    uploaded again if only these two values have changed.
     """
     is_clean_stop: bool = False
-    """Whether the leaders of all partitions have stopped, and the point has all their records."""
+    """Whether the leaders of all partitions have stopped, and this backup point has all records of those partitions."""
     stale: tuple[PartitionKey, ...] = ()
-    """The partitions whose state is repeated from an earlier point, because they had no leader to report a current
-    state.
+    """The partitions whose state is repeated from an earlier backup point, because they had no leader to report a
+    current state.
     """
     last_complete: int = 0
-    """The number of the latest point without stale partitions, which may be this one; 0 if there is none."""
-    deleted_through: int = -1
-    """The number of the newest data object that may still contain deleted records. An object's number is the point
-    number in its key, and only objects that are still in use count.
+    """The number of the latest backup point in which every partition's leader reported a current state.
 
-    It is 0 if no object contains deleted records, and -1 if unknown. Only the backup's writer uses this field.
+    It may be this point's own number, and is 0 if there is no such point.
+    """
+    deleted_through: int = -1
+    """The number of the backup's newest data object that may still contain deleted records. An object's number is the
+    backup point number in its key, and only objects that are still in use count.
+
+    The value is 0 if no object contains deleted records, and -1 if unknown. Only the backup's writer uses this field.
     """
     erased_ms: int = 0
-    """When the writer last began to rewrite the data objects that hold deleted records."""
+    """When the backup's writer last began to rewrite the data objects that hold deleted records."""
     restore: bytes = b""
     """The encoded restore plan, if a restore wrote this backup point."""
     is_automatic_restore: bool = False
-    """Whether an automatic restore wrote this backup point. The restored point is then the one just before it."""
+    """Whether an automatic restore wrote this backup point. If so, the previous backup point is the one that was
+    restored.
+    """
     backup_id: Uuid | None = None
     """A copy of the id in the store's `backup-id` object. If that object is lost, this copy shows that the store is
     still the same.
@@ -234,8 +250,9 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
 
     @property
     def has_settings(self) -> bool:
-        """Whether this point has the settings of all brokers. They are needed to know the retention of topics that use
-        the broker's default.
+        """Whether this backup point has the settings of all brokers.
+
+        The settings are needed to work out the retention of topics that use the broker's default.
         """
         return bool(self.settings) and all(each.values is not None for each in self.settings)
 

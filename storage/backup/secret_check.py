@@ -1,9 +1,9 @@
 """Distinguishes a wrong or missing encryption secret from damage to the backup.
 
-The two must never be confused, because the cluster automatically repairs damage. A single object that is unencrypted or
-has another secret proves nothing, because someone may have replaced it. So the check reads the `backup-id` object and
-the newest and oldest points. If any of them matches the reader's secret, the secret is right, and the mismatching
-object counts as damaged.
+A wrong secret must never be mistaken for damage, because the cluster automatically repairs damage. One object that does
+not match the reader's secret proves nothing, because someone may have replaced that object. So the check also reads the
+`backup-id` object and the newest and oldest backup points. If any of them matches the reader's secret, the secret is
+right, and the mismatching object counts as damaged.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ from storage.remote.object_store import ObjectStore
 
 
 class BackupSecretError(StoreAccessError):
-    """The secret is wrong or missing, or is given for a backup that is not encrypted."""
+    """The backup's encryption secret is wrong or missing, or is given for a backup that is not encrypted."""
 
 
 def check_secret(backup: ObjectStore) -> None:
-    """Checks the secret with which `open_backup` opened `backup`, and raises BackupSecretError if it is wrong or
+    """Checks the encryption secret that was passed to `open_backup`. Raises BackupSecretError if the secret is wrong or
     missing.
 
     Damaged objects and an empty store pass the check.

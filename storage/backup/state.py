@@ -1,4 +1,7 @@
-"""The state of a backup at one point: the live ranges of every partition. Converts between states and points. Pure."""
+"""The state of a backup at one backup point: for every partition, the ranges of batches that a restore would read.
+
+The functions here convert between such states and the stored backup points, and do no I/O.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +23,10 @@ class BackupState(msgspec.Struct, frozen=True):
     header: PointHeader
     partitions: Mapping[PartitionKey, PartitionBackup]
     object_sizes: Mapping[str, int]
-    """The size of each data object that a live range refers to, by key. It may list other objects too."""
+    """The size in bytes of each data object that holds batches of this state, by object key.
+
+    Objects that are no longer in use may be listed too.
+    """
 
     def live_keys(self) -> set[str]:
         """Returns the keys of the data and metadata objects that a restore of this state reads."""
@@ -28,8 +34,8 @@ class BackupState(msgspec.Struct, frozen=True):
 
 
 def full_point(state: BackupState) -> Point:
-    """Returns a full backup point, which lists every partition of `state`. It has the state's header, with `base` set
-    to its own number.
+    """Returns a full backup point, which lists every partition of `state`. The point gets the state's header, with
+    `base` set to the point's own number.
     """
     partitions = tuple(state.partitions.values())
     header = replace(state.header, base=state.header.number, base_time_ms=0)
@@ -64,8 +70,10 @@ def incremental_point(before: BackupState, state: BackupState, only: Iterable[Pa
 
 
 def replay(points: Iterable[Point]) -> BackupState:
-    """Returns the state after a full point and the points that follow it. Raises BackupFormatError if they do not fit
-    together."""
+    """Builds a backup's state from a full backup point and the incremental points that follow it.
+
+    Raises BackupFormatError if the points do not fit together.
+    """
     header: PointHeader | None = None
     partitions: dict[PartitionKey, PartitionBackup] = {}
     ranges: dict[PartitionKey, dict[int, Range]] = {}

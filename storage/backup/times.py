@@ -1,4 +1,4 @@
-"""Corrects the times of backup points that were written while a clock was wrong, so that the times are in order. Pure.
+"""Corrects the times of backup points that were written while a clock was wrong, so that the times are in order.
 
 Each point has the time of its writer's clock. If that time is earlier than the previous point's, one of the two is
 wrong, and all later headers list a `ClockStep`. At first the current clock is assumed to be right, and the earlier
@@ -21,7 +21,7 @@ from storage.backup.points import ClockStep, PointHeader
 
 SKEW_MS: Final = 2000
 """The tolerated clock skew between brokers. If a new backup point seems older than the previous one by at most this
-much, it simply gets the previous point's time.
+much, the new point simply gets the previous point's time.
 """
 STEPS_MAX: Final = 100
 SAME_STEP_MS: Final = 3_600_000
@@ -84,7 +84,9 @@ def _undoes_correction(later: ClockStep, step: ClockStep) -> bool:
 
 
 def with_next_time(previous: PointHeader, time_ms: int, *, may_have_jumped: bool = True) -> PointHeader:
-    """Returns a copy of `previous` with the time and clock steps for the next point, which is taken at `time_ms`.
+    """Returns a copy of the header `previous`, updated for a new backup point that is taken at `time_ms`.
+
+    The copy has the new point's time, and an updated list of the clock's jumps.
 
     Pass `may_have_jumped=False` if both times are known to come from one steadily running clock.
     """

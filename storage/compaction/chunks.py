@@ -1,4 +1,4 @@
-"""Reads a sealed segment in large chunks, and reports the position of any corruption."""
+"""Reads a closed segment in large chunks for compaction, and reports the position of any corruption."""
 
 from __future__ import annotations
 
@@ -24,7 +24,8 @@ def corrupt(path: str, position: int, cause: object) -> CorruptLogError:
 class SegmentChunk:
     """A piece of a segment file in memory, which starts at a batch boundary.
 
-    The caller advances `at` over all complete batches before the next chunk is read into the same memory.
+    `at` is the position of the next batch within the chunk. The caller must advance `at` past all complete batches
+    before it asks for the next chunk, which reuses the same memory.
     """
 
     __slots__ = ("at", "data", "path", "position")
@@ -59,8 +60,8 @@ def read_chunks(
     ends within a batch.
 
     A batch that does not fit in `buffer` is read into newly allocated memory. A batch larger than `batch_bytes_max` is
-    loaded only after its checksum has been verified. It is not simply rejected, because the limit may have been higher
-    when the batch was written.
+    loaded only after its checksum has been verified. Such a batch is not simply rejected, because the limit may have
+    been higher when the batch was written.
     """
     while position < end:
         room = buffer

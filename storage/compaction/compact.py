@@ -1,7 +1,8 @@
 """One compaction pass: finds the latest offset of each dirty key, then rewrites the segments without older records.
 
-The pass reads from the first dirty offset on until the map of keys is full, or the segments end. Then it rewrites all
-segments up to there, group by group, and the next pass begins where the map ended. Kafka's counterpart: Cleaner.
+The pass starts reading at the first dirty offset. It stops when the map of keys is full, or when the segments end. Then
+it rewrites all segments up to the offset where it stopped, merging adjacent small ones. The next pass begins at that
+offset. Kafka's counterpart: Cleaner.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ from storage.transaction_index import AbortedTransaction
 
 def compact(files: Files, job: CompactionJob, throttle: Throttle) -> Iterator[Replacement | CompactionResult | None]:
     """Runs one compaction pass over a log. Yields each finished replacement segment, and finally the result. It also
-    yields None every few megabytes, so that the caller can stop it with `close`.
+    yields None every few megabytes, so that the caller can stop the pass by closing the generator.
 
     After a stop or an error, only the yielded replacements remain on disk. Raises CorruptLogError for a damaged
     segment, and OSError.
@@ -89,7 +90,9 @@ class _Pass:
             self._mapped_end_offset = segment.end_offset
 
     def _map_chunk(self, chunk: SegmentChunk, transactions: TransactionTracker) -> bool:
-        """Adds the keys of a chunk to the map. Returns whether the map filled up before the chunk ended."""
+        """Adds the record keys in a chunk of a segment to the key map. Returns whether the map filled up before the
+        chunk ended.
+        """
         keys, first_dirty_offset = self._keys, self._job.first_dirty_offset
         while True:
             chunk.at, is_full, end_offset = keys.put_batches(chunk.data, chunk.at, first_dirty_offset)
@@ -195,7 +198,8 @@ def group_segments(
 ) -> list[list[SourceSegment]]:
     """Groups adjacent segments to be merged, so that a shrinking log does not end up as a thousand small files.
 
-    Even before compaction, a group must be within one segment's limits on bytes, index entries and relative offsets.
+    A group must fit into one segment even if compaction removes nothing. This applies to its bytes, index entries and
+    relative offsets.
 
     `lost_ends` are the end offsets of segments that stand in for lost files (`storage/damage/lost_ends.py`). These
     segments are never merged, so that an operator can put the lost files back without overwriting or overlapping other

@@ -8,7 +8,7 @@ from storage.transaction_index import AbortedTransaction
 
 
 class SourceSegment(msgspec.Struct, frozen=True, gc=False):
-    """A sealed segment as it is when the pass begins."""
+    """One input segment of a compaction pass, described as it was when the pass began."""
 
     base_offset: int
     end_offset: int
@@ -25,14 +25,17 @@ class CompactionJob(msgspec.Struct, frozen=True, kw_only=True):
     """The input of one compaction pass: the first segments of a log, and the settings to compact them with."""
 
     directory: str
-    """The log's own directory. The segments and their indexes are read there, and replacements are written there under
-    names that end with `.cleaned`."""
+    """The partition's directory. The segments and their indexes are read there, and replacements are written there
+    under names that end with `.cleaned`.
+    """
     segments: list[SourceSegment]
     """The segments to compact, in order, from the start of the log up to `end_offset`."""
     first_dirty_offset: int
     """The first offset that no earlier pass has compacted."""
     end_offset: int
-    """The first offset that this pass must not touch: the base offset of the segment that follows."""
+    """The first offset that this compaction pass must not touch. It is the base offset of the first segment after
+    `segments`.
+    """
     later_aborted: list[AbortedTransaction]
     """The aborted transactions that have records below `end_offset`, but whose markers are at or after it.
 
@@ -55,7 +58,7 @@ class CompactionJob(msgspec.Struct, frozen=True, kw_only=True):
     max_decompressed_bytes: int
     """The limit for the decompressed records of one batch, as for produce requests."""
     map_bytes: int
-    """How much memory the map of keys may take."""
+    """How much memory compaction may use for its map from record keys to their latest offsets."""
     map_load_factor: float
     io_buffer_bytes: int
     max_bytes_per_second: float
@@ -66,8 +69,8 @@ class CompactionJob(msgspec.Struct, frozen=True, kw_only=True):
     """
     keeps_last_record: bool = False
     """Whether to keep the record just before `end_offset` even if it is an expired tombstone. This is set if that
-    record is the last in the log. Many applications read until they reach the log's last offset, and some clients
-    advance their position only when they receive a record.
+    record is the last in the log, for the sake of consumers. Many applications read until they reach the log's last
+    offset, and some clients advance their position only when they receive a record.
     """
 
 
@@ -85,7 +88,7 @@ class Replacement(msgspec.Struct, frozen=True, gc=False):
 
 
 class CompactionStats(msgspec.Struct, kw_only=True):
-    """The statistics of a pass, for logging and metrics."""
+    """The statistics of a compaction pass, for logging and metrics."""
 
     map_bytes_read: int = 0
     bytes_read: int = 0
@@ -103,8 +106,9 @@ class CompactionResult(msgspec.Struct, frozen=True):
     """The final result of a compaction pass. The replacement segments are reported separately, before it."""
 
     next_dirty_offset: int
-    """The offset at which the next pass begins. The log is now compacted below it."""
+    """The offset at which the next compaction pass begins. The log is now compacted below it."""
     stats: CompactionStats
     tombstones_due_ms: int = 0
-    """The time at which the last remaining tombstone expires, so that another pass can remove them all. It is 0 if no
-    further pass is needed for tombstones."""
+    """The time at which the last remaining tombstone expires, after which another compaction pass can remove all
+    tombstones. The value is 0 if no further pass is needed for tombstones.
+    """

@@ -42,13 +42,13 @@ _HEADER_BYTES: Final = 64
 
 
 class FilterRules(NamedTuple):
-    """The parameters that decide whether a record is kept."""
+    """The parameters that decide whether compaction keeps a record."""
 
     mapped_end_offset: int
     """The first offset that the key map does not cover. All records from there on are kept."""
     now_ms: int
     new_horizon_ms: int
-    """The delete horizon for tombstones in a batch that has none yet."""
+    """The delete horizon to give to a batch that has tombstones but no delete horizon yet."""
 
 
 class FilterResult(NamedTuple):
@@ -63,8 +63,10 @@ class FilterResult(NamedTuple):
 
 class KeyMap:
     def __init__(self, map_bytes: int, load_factor: float, offsets_max: int) -> None:
-        """Allocates the map. `offsets_max` is the most offsets that the pass will add, so that a small log gets a small
-        table.
+        """Allocates the map.
+
+        `offsets_max` is an upper limit on the number of records that the compaction pass will add. With this limit, a
+        small log gets a small table.
         """
         self._slots_allowed = max(map_bytes // ENTRY_BYTES, 2)
         slots = min(self._slots_allowed, 2 * offsets_max + 2)
@@ -90,7 +92,7 @@ class KeyMap:
     # keys go in
 
     def put_records(self, batch: RecordBatch, records: Buffer, first_offset: int) -> tuple[bool, int]:
-        """Adds the keys of a batch's records from `first_offset` on to the map.
+        """Adds the keys of a batch's records to the map, skipping records below `first_offset`.
 
         Returns whether the map filled up before all were added, and the offset after the last added record (0 if none).
         Raises DecodeError if the records are malformed.
@@ -165,8 +167,9 @@ class KeyMap:
         nothing.
 
         The fast path starts at `position`, and copies the retained records to `target`. It stops at the first batch
-        that it cannot handle. Some batches must be kept even if they lose all their records, and `last_offsets` has
-        their last offsets as a sorted int64 array. If one of them would become empty, the fast path stops there too.
+        that it cannot handle. Some batches must be kept even if they lose all their records. `last_offsets` has the
+        last offset of each such batch, as a sorted int64 array. The fast path also stops at such a batch if the batch
+        would become empty.
 
         Returns the position at which it stopped, and the numbers of records read, kept, and without a key.
         """
@@ -179,10 +182,10 @@ class _DecodedRecord(NamedTuple):
     has_value: bool
     timestamp_delta: int
     encoded: memoryview
-    """The whole record."""
+    """The bytes of the whole record."""
     attributes: int
     rest: memoryview
-    """The bytes after the timestamp."""
+    """The record's bytes after its timestamp field."""
 
 
 def zeros(size: int) -> mmap.mmap:

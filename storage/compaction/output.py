@@ -22,11 +22,13 @@ from storage.transaction_index import AbortedTransaction
 _PLACES_MAX: Final = 4096
 _PLACE_NUMBERS: Final = 3
 _FLAGS_POSITION: Final = ATTRIBUTES_POSITION + 1
-"""The low byte of a batch's attributes."""
+"""The position, within a batch, of the low byte of the attributes field."""
 
 
 class CleanedSegment:
-    """Writes the segment that compaction produces, with its indexes. All segments of a pass reuse the same `buffer`."""
+    """Writes the segment that compaction produces, with its indexes. All segments of one compaction pass reuse the same
+    `buffer`.
+    """
 
     def __init__(
         self,
@@ -107,7 +109,7 @@ class CleanedSegment:
         self._places_count += count
 
     def flush(self) -> bool:
-        """Writes out the buffer. Returns whether it held anything."""
+        """Writes the buffered batches to the segment file. Returns whether there were any."""
         if not self._places_count:
             return False
         self._write(self._buffer[: self._used])

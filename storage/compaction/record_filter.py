@@ -69,10 +69,15 @@ class RecordFilter:
         self._last_offsets = memoryview(array("q", sorted(last_offsets)))
         """The sorted last offsets of the data batches that must be kept even if they become empty."""
         self.keeps_old_tombstones = True
-        """Whether old-format tombstones, which have no delete horizon, are kept in this segment."""
+        """Whether old-format tombstones, which have no delete horizon, are kept in the segment that is being
+        compacted.
+        """
 
     def copy(self, chunk: SegmentChunk, target: CleanedSegment) -> None:
-        """Copies the complete batches of a chunk. Raises CorruptLogError if one cannot be read."""
+        """Copies the records that compaction keeps from the complete batches of `chunk` to `target`.
+
+        Raises CorruptLogError if a batch cannot be read.
+        """
         stats = self._stats
         while True:
             chunk.at, records_read, records_kept, without_key = self._keys.filter_batches(
@@ -95,7 +100,7 @@ class RecordFilter:
             chunk.at += batch.size
 
     def _has_lost_tombstones(self, batch: RecordBatch, kept: Buffer | None) -> bool:
-        """Whether this pass may have removed expired tombstones or an expired marker from the batch.
+        """Whether this compaction pass may have removed expired tombstones or an expired marker from the batch.
 
         `kept` is what remains of the batch.
         """
@@ -167,8 +172,8 @@ class RecordFilter:
         This is only for batches that were converted from an old message format. They have no producer sequences, so
         their offset range can safely change.
 
-        Two kinds of batches are returned unchanged: an empty batch, and the last batch of the pass, which preserves the
-        log's offsets. Kafka's cleaner does shrink the last batch.
+        Two kinds of batches are returned unchanged: an empty batch, and the last batch of the compaction pass, which
+        preserves the log's offsets. Kafka's cleaner does shrink the last batch.
         """
         if not batch.records_count or batch.next_offset == self._job.end_offset:
             return batch.buffer

@@ -12,7 +12,7 @@ from typing import Final
 
 _CREDIT_SECONDS: Final = 1.0
 _SLEEP_SECONDS_MAX: Final = 0.1
-"""The longest delay before a stop request is noticed."""
+"""The longest single sleep while compaction is throttled. It limits how late a request to stop is noticed."""
 _NOTHING_SECONDS: Final = 1e-6
 
 

@@ -1,7 +1,7 @@
 """Tracks transactions during a scan of a log, to identify aborted batches and obsolete markers.
 
-The scan passes in every batch, in order. A marker is obsolete if the scan has seen none of its transaction's batches.
-Kafka's counterpart: CleanedTransactionMetadata.
+The caller must give every batch to the tracker, in log order. A marker is obsolete if the tracker has seen no data
+batch of the marker's transaction. Kafka's counterpart: CleanedTransactionMetadata.
 """
 
 from __future__ import annotations
@@ -22,10 +22,11 @@ class TransactionTracker:
         """
         self._coming = sorted(aborted, key=attrgetter("first_offset"), reverse=True)
         self._aborted: dict[int, AbortedTransaction] = {}
-        """The aborted transactions open at the scan's position, by producer."""
+        """The aborted transactions that have begun but not yet ended at the scan's position, by producer id."""
         self._met: set[int] = set()
-        """The ids of the producers for which the scan has seen a batch of their current transaction, whether or not it
-        was aborted.
+        """The ids of the producers whose current transaction has a data batch that the scan has already seen.
+
+        Aborted transactions count too.
         """
         self.still_aborted: list[AbortedTransaction] = []
         """The aborted transactions that need an entry in the new transaction index, because the scan has seen some of
@@ -33,7 +34,7 @@ class TransactionTracker:
         """
 
     def is_aborted(self, batch: RecordBatch) -> bool:
-        """Records a batch of data. Returns whether it belongs to an aborted transaction."""
+        """Tells the tracker about the next data batch. Returns whether the batch belongs to an aborted transaction."""
         self._begin_up_to(batch.last_offset)
         if not batch.is_transactional:
             return False
@@ -41,7 +42,9 @@ class TransactionTracker:
         return batch.producer_id in self._aborted
 
     def on_control_batch(self, batch: RecordBatch) -> bool:
-        """Records a control batch. Returns whether the batch is obsolete, so that compaction may remove it."""
+        """Tells the tracker about the next control batch. Returns whether the batch is obsolete, so that compaction may
+        remove it.
+        """
         self._begin_up_to(batch.last_offset)
         record = next(batch.records(), None)
         if record is None:

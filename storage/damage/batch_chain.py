@@ -71,8 +71,8 @@ class BatchChain:
         self.next_offset = base_offset
         """The offset after the last valid batch so far."""
         self.position = 0
-        """The file position at which the scan continues. A caller may check the batches in `buffered` by itself, and
-        must then advance `position` and `next_offset` past them.
+        """The file position at which the scan continues. A caller may check the batches in `buffered` itself. It must
+        then advance `position` and `next_offset` past those batches.
         """
         self._file = TolerantReader(file, size)
         self._size = size
@@ -137,7 +137,7 @@ class BatchChain:
             yield self._describe_hole(first, max(self._end_offset or 0, next_offset), self._size)
 
     def is_unreadable(self, position: int, end: int) -> bool:
-        """Whether the scan has met a bad sector in this range."""
+        """Whether the scan has met a bad sector between the file positions `position` and `end`."""
         return self._file.is_unreadable(position, end)
 
     def _describe_hole(self, first: DamagedRange, end_offset: int, end_position: int) -> Defect:
@@ -193,7 +193,7 @@ class BatchChain:
         return epoch != (last if third is None else third.partition_leader_epoch)
 
     def _peek(self, position: int) -> RecordBatch | None:
-        """Returns the next batch that matches its checksum."""
+        """Returns the first batch at or after the file position `position` that matches its checksum, or None."""
         while position < self._size:
             found = self._read(position)
             if not isinstance(found, _Problem):
@@ -221,8 +221,10 @@ class BatchChain:
     def _next_chunk_bytes(self, start: int) -> int:
         """Returns how many bytes to read next.
 
-        A batch that crosses the end of a chunk has to be read twice. Batches often have equal sizes, so a multiple of
-        the next one's size tends to avoid that."""
+        The file is read in chunks, and a batch that crosses the end of a chunk has to be read twice. Batches often have
+        equal sizes. So the chunk size is based on a multiple of the next batch's size, which tends to avoid the second
+        read.
+        """
         if 0 <= start <= len(self._chunk) - _PREFIX.size:
             size: int = _PREFIX.unpack_from(self._chunk, start)[1] + LOG_OVERHEAD_BYTES
             if 0 < size < CHUNK_BYTES:
@@ -242,7 +244,10 @@ class BatchChain:
         self._chunk_position = position
 
     def _read_large(self, position: int) -> RecordBatch | _Problem:
-        """Reads a batch that is torn or larger than a chunk. It is loaded into memory only if its CRC matches."""
+        """Reads a batch that is incomplete, or too large for the scan's read buffer.
+
+        The batch is loaded into memory only if its CRC matches.
+        """
         remaining = self._size - position
         if len(self._chunk) < _PREFIX.size:
             return _Problem(f"an incomplete batch: only {remaining} bytes are present", BatchFault.TORN)
@@ -291,7 +296,10 @@ class BatchChain:
         return self._size
 
     def _looks_like_batch(self, piece: bytes, start: int) -> bool:
-        """Whether these bytes are a plausible batch header. This spares most candidates the more expensive CRC."""
+        """Whether the bytes at `start` are a plausible batch header.
+
+        The search for the next valid batch calls this first, so that it rarely has to compute a CRC.
+        """
         offset, length, epoch, _, _, attributes, delta, _, _, _, _, _, count = HEADER.unpack_from(piece, start)
         is_one: bool = (
             0 <= offset - self.next_offset <= RELATIVE_OFFSET_MAX

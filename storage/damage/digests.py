@@ -1,4 +1,6 @@
-"""Digests of a log's batches, for ranges of offsets that do not depend on its segments.
+"""Computes digests of a log's batches, with which replicas compare their logs.
+
+There is one digest for each range of offsets. The ranges do not depend on segment boundaries.
 
 A batch belongs to the range that has its last offset. A range's digest is the sum of a hash of each batch's last offset
 and checksum, so the digests of adjacent ranges add up to that of their union. Ranges are aligned to a power of two, so
@@ -24,8 +26,9 @@ RANGE_BYTES_MIN: Final = 128 << 10
 A digest has 8 bytes, so this keeps the traffic far below 0.1 % of a log.
 """
 RANGE_BYTES_MAX: Final = 64 << 20
-"""The maximum number of log bytes that one digest covers. If two replicas cannot compare a digest, its bytes have to be
-read again, so this limits the extra reading."""
+"""The maximum number of log bytes that one digest covers. If two replicas cannot compare a digest, they have to reread
+the batches that the digest covers. This maximum limits that extra reading.
+"""
 WHOLE_LOG_SHIFT: Final = 63
 _MASK: Final = 2**64 - 1
 
@@ -60,7 +63,7 @@ class LogDigests(msgspec.Struct, frozen=True, array_like=True, gc=False):
     sums: bytes
     """The digests, as eight bytes for each range of offsets."""
     unknown: tuple[int, ...] = ()
-    """The indexes of the ranges that have no valid digest, because they were damaged or not read."""
+    """The indexes of the offset ranges that have no valid digest, because their batches were damaged or not read."""
 
     def __post_init__(self) -> None:
         is_valid = 0 <= self.shift <= WHOLE_LOG_SHIFT and 0 <= self.start_offset <= self.end_offset
@@ -72,7 +75,7 @@ class LogDigests(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     @property
     def boundaries(self) -> list[int]:
-        """The first offset of each range, and the end offset."""
+        """The first offset of each range that has a digest, followed by the end offset of the last range."""
         aligned = (self.start_offset >> self.shift) + 1 << self.shift
         return sorted({self.start_offset, *range(aligned, self.end_offset, 1 << self.shift), self.end_offset})
 
@@ -87,7 +90,9 @@ class DigestLookup:
         self._unknown = frozenset(digests.unknown)
 
     def find_sum(self, start_offset: int, end_offset: int) -> int | None:
-        """Returns the combined digest between two range boundaries, or None if a range in between was damaged or not
+        """Returns the combined digest of the offsets from `start_offset` to `end_offset`.
+
+        Both must be among the `boundaries` of the digests. Returns None if any batches in between were damaged or not
         read.
         """
         first, end = self.numbers[start_offset], self.numbers[end_offset]
@@ -95,7 +100,10 @@ class DigestLookup:
 
 
 class DigestBuilder:
-    """Collects the digests and sizes of the ranges between two offsets, and ignores all other batches."""
+    """Computes a log's digests from its batches, with one digest and one byte count for each range of offsets.
+
+    Batches that end outside [start_offset, end_offset) are ignored.
+    """
 
     def __init__(self, start_offset: int, end_offset: int, shift: int) -> None:
         self.start_offset = start_offset

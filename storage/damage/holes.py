@@ -42,10 +42,12 @@ class Verdict(Enum):
     """How a node treats a range of offsets that may be damaged or missing. It depends on how strong the evidence is."""
 
     HOLE = auto()
-    """Reads stop at the defect until it is repaired from another replica, or an operator accepts the loss."""
+    """Reads stop at the damaged offsets until they are repaired from another replica, or until an operator accepts the
+    loss.
+    """
     COMPARE = auto()
-    """The log is served as it is, and the range is compared with other replicas. It is repaired if another replica has
-    a record at every offset of the range.
+    """The log is served as it is, and the suspect offset range is compared with other replicas. The range is repaired
+    if another replica has a record at every offset of the range.
     """
     REPORT = auto()
     """The loss is only reported, and only if this replica becomes the leader. The missing offsets lie before the log's
@@ -107,7 +109,7 @@ class Defect(NamedTuple):
 
 
 def check_holes(holes: Iterable[Defect], base_offset: int, size: int) -> None:
-    """Asserts that the holes of a segment are in order, disjoint, and within it."""
+    """Asserts that a segment's holes (damaged or missing ranges) are in order, disjoint, and inside the segment."""
     offset = base_offset
     position = 0
     for hole in holes:

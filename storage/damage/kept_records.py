@@ -1,5 +1,8 @@
-"""Finds the records of a log that its remote copies lack, and saves them as a stray log before local retention deletes
-them. All of this blocks on the disk."""
+"""Finds the records of a local log that are missing from its copy in tiered storage.
+
+These records are saved in a stray log (a folder that the broker keeps but does not serve) before local retention
+deletes them. The functions here block on the disk.
+"""
 
 from __future__ import annotations
 
@@ -60,8 +63,8 @@ def find_other_records(log: Log, offsets: range, others: Sequence[RecordBatch]) 
 
 
 def save_as_stray(log: Log, ranges: Sequence[range], *, are_strays_logs: bool) -> str | None:
-    """Saves a copy of the log's batches in `ranges` as a stray log. Returns the copy's folder, or None if `ranges`
-    contain no batches.
+    """Saves a copy of the log's batches in `ranges` as a stray log, which the broker keeps but does not serve. Returns
+    the copy's folder, or None if `ranges` contain no batches.
 
     The folder's name is derived from the batches, so a repeated call finds the folder and writes nothing. Raises
     DiskFullError.
@@ -89,7 +92,8 @@ def save_as_stray(log: Log, ranges: Sequence[range], *, are_strays_logs: bool) -
 
 
 def _check_space(log: Log, size: int) -> None:
-    """Raises DiskFullError if saving `size` bytes would take more than half of the free space.
+    """Raises DiskFullError if saving `size` bytes of records as a stray log would take more than half of the free
+    space.
 
     Saving may use part of the disk's reserved space, because local retention cannot free any space until the records
     are saved.

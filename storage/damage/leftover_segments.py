@@ -1,4 +1,4 @@
-"""Moves stale segment files out of a log's folder, which are left over from copying the folder more than once.
+"""Moves stale segment files out of a log's folder. Such files are left over if the folder was copied more than once.
 
 A second `rsync` without `--delete` keeps the files that retention or compaction has removed since the first `rsync`.
 These files would bring deleted records back, or overlap the segment that replaced them. A segment is such a leftover
@@ -33,11 +33,16 @@ from storage.segment import CLEANED, INDEX, LOG, SUFFIXES, SWAP, TIME_INDEX, TRA
 logger = logging.getLogger(__name__)
 
 _FOLDER_CHARACTERS_MAX: Final = 200
-"""How much of a folder's name goes into the name of a leftover file. A file name has at most 255 characters."""
+"""How much of a folder's name goes into the name of a stale segment file that is moved out of this folder. A file name
+has at most 255 characters.
+"""
 
 
 class LeftoverSearch:
-    """Finds the leftover segments in one log's folder, before the log is loaded."""
+    """Finds stale segments in one log's folder, before the log is loaded.
+
+    Copying a folder twice can leave segments that retention or compaction had already removed.
+    """
 
     def __init__(self, files: Files, directory: str, manifest: LogManifest) -> None:
         self._files = files
@@ -45,15 +50,18 @@ class LeftoverSearch:
         self._manifest = manifest
 
     def run(self, names: list[str], clean_end: int | None) -> list[str]:
-        """Moves the leftovers away, and returns the names that stay in the folder. `clean_end` is the log's end offset
-        if the node stopped cleanly, and otherwise None."""
+        """Moves stale segments out of the log's folder, and returns the names of the files that stay. `clean_end` is
+        the log's end offset if the node stopped cleanly, and otherwise None.
+        """
         if clean_end is not None and (omitted := self._find_omitted(names, clean_end)):
             self._set_aside(omitted, "it was not part of the log at the last shutdown")
             names = self._files.list_dir(self._directory)
         return self._files.list_dir(self._directory) if self._set_covered_aside(names) else names
 
     def _find_omitted(self, names: Sequence[str], clean_end: int) -> list[str]:
-        """Returns the files that, according to the manifest, the log did not have at its clean shutdown."""
+        """Returns the files that were not part of the log at its clean shutdown, according to the saved list of
+        segments (the manifest).
+        """
         manifest = self._manifest
         if manifest.epochs_checksum is None:
             return []  # The log was still open when this manifest was written.
@@ -76,8 +84,8 @@ class LeftoverSearch:
     def _is_whole(self, closed: dict[int, int], active: int, clean_end: int) -> bool:
         """Whether the folder has all segments that the manifest lists, at their recorded sizes.
 
-        If not, the folder was copied at another time than the manifest, or from another broker. An unlisted segment may
-        then hold the only copy of some records, so the caller must leave it in place.
+        If not, the folder and the manifest were copied at different times, or from different brokers. An unlisted
+        segment may then hold the only copy of some records, so the caller must leave it in place.
         """
         return (
             all(self._size(base_offset) == size for base_offset, size in closed.items())
@@ -159,8 +167,9 @@ class LeftoverSearch:
         return True
 
     def _set_aside(self, names: Sequence[str], reason: str) -> None:
-        """Moves the segment files among `names` into the log directory, and deletes their indexes. An index without its
-        segment would be taken as evidence of a lost segment."""
+        """Moves the segment files among `names` from the partition's folder up into the log directory, and deletes
+        their indexes. An index without its segment would be taken as evidence of a lost segment.
+        """
         files = self._files
         log_dir, _, folder = self._directory.rpartition("/")
         for name in sorted(names, key=lambda each: LOG in each):

@@ -1,7 +1,8 @@
 """Finds a log's holes (damaged or missing offset ranges) while the log is being loaded.
 
-Reading every batch would make a start too slow. So this reads a segment only if its file size, its indexes or the
-manifest point to damage, or if crash recovery reads it anyway. The scrubber finds the remaining damage later.
+Reading every batch would make a start too slow. So this reads a segment only if its file size, its indexes or the saved
+list of segments (the manifest) suggest damage, or if crash recovery reads it anyway. The scrubber finds the remaining
+damage later.
 """
 
 from __future__ import annotations
@@ -25,7 +26,10 @@ from storage.segment import INDEX, LOG, TIME_INDEX, Segment, file_name
 
 
 class DamageSearch:
-    """The damage checks of one `LogLoader`. `lost` collects the base offsets of segments whose files are gone."""
+    """Checks one log for damage while `LogLoader` loads it.
+
+    `lost` collects the base offsets of segments whose files are gone.
+    """
 
     def __init__(
         self, files: Files, directory: str, manifest: LogManifest | None, epochs: LeaderEpochs, *, is_compacted: bool
@@ -52,7 +56,9 @@ class DamageSearch:
             raise CorruptLogError(self._directory, f"{problem}. {repair_advice(self._directory)}")
 
     def inspect_files(self, names: Sequence[str], synced: range, *, is_clean: bool) -> None:
-        """Finds the lost and shortened segments. `names` is the folder's content before any cleanup."""
+        """Finds the lost and shortened segments. `names` lists the files in the log's folder, before the loader has
+        removed any.
+        """
         self.lost = find_lost_segments(self._files, self._directory, names, synced.start, is_clean=is_clean)
         for each in self.lost:
             name = file_name(each, LOG)
@@ -101,7 +107,7 @@ class DamageSearch:
         self.lost += absent
 
     def _is_marked(self, base_offset: int) -> bool:
-        """Whether an earlier start has already left the placeholder for this lost segment."""
+        """Whether an earlier start of the node has already created the empty placeholder file for this lost segment."""
         log, index = (f"{self._directory}/{file_name(base_offset, suffix)}" for suffix in (LOG, INDEX))
         return self._files.exists(log) and self._files.exists(index) and not self._files.file_size(index)
 
@@ -116,10 +122,10 @@ class DamageSearch:
     def find_holes(self, segment: Segment, end_offset: int | None, synced_end: int, *, is_short: bool = False) -> None:
         """Scans the segment for damage, and stores the damaged ranges in `segment.holes`.
 
-        Only damage that begins below `synced_end` is stored. Later damage may be a write that the crash interrupted,
-        which recovery truncates instead.
+        Only damage that begins below `synced_end` is stored. Later damage may be a write that a crash interrupted.
+        Recovery truncates such a write.
 
-        `end_offset` is the offset at which the segment should end. It is None if that is unknown, because the segment
+        `end_offset` is the offset at which the segment should end. It is None if the end is unknown because the segment
         may have had unsynced records. If `is_short` is set, offsets that are missing at the segment's end count as
         lost, not as removed by compaction.
         """

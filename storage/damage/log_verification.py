@@ -24,7 +24,9 @@ from storage.transaction_index import AbortedTransaction
 
 
 class SegmentReport(NamedTuple):
-    """The result of verifying one segment. If the segment has holes, no other problems are reported."""
+    """The result of verifying one segment. If the segment has damaged or missing records (`holes`), no other problems
+    are reported.
+    """
 
     holes: list[Defect]
     doubts: list[Defect]
@@ -50,7 +52,7 @@ def shows_compaction(segments: Sequence[Segment]) -> bool:
 
 
 def widen_gaps(segment: Segment, doubts: Sequence[Defect]) -> list[Defect]:
-    """Returns `doubts`, with each offset gap extended to include the batch after the gap.
+    """Returns the suspect ranges `doubts`, with each offset gap extended to include the batch after the gap.
 
     That batch is suspect too, because a damaged base offset in its header would look like a gap. This blocks on the
     disk.
@@ -86,8 +88,9 @@ def _has_wrong_index_ends(segment: Segment, size: int, end_offset: int, max_time
 class LogVerifier:
     """Verifies segments of one log.
 
-    Checking a transaction index requires the transactions that are open at the segment's start. The verifier carries
-    them over from the previous segment, so verifying segments in order is cheapest."""
+    To check a segment's transaction index, the verifier must know which transactions are open at the segment's start.
+    It remembers them from the previous segment, so verifying segments in order is cheapest.
+    """
 
     def __init__(self, log: Log, *, bypasses_cache: bool = False) -> None:
         self._log = log
@@ -117,8 +120,8 @@ class LogVerifier:
         This generator yields the number of bytes read in each step, so that the caller can pause. The segment may be a
         repaired copy that is not part of the log yet. If `digests` is given, the segment's batches are added to it.
 
-        The check needs the transactions that are open at the segment's start. If no producer snapshot lists them,
-        earlier segments are read too.
+        The check needs the transactions that are open at the segment's start. If no producer snapshot lists those
+        transactions, earlier segments are read too.
         """
         segments = self._log.segments
         first = number = floor_of(segments, segment.base_offset)
@@ -132,7 +135,7 @@ class LogVerifier:
     def _find_open_transactions(self, segments: list[Segment], number: int) -> bool:
         """Sets `_open` to the transactions that are open at the start of `segments[number]`, and returns True.
 
-        Returns False if they are unknown. The caller must then read the previous segment first.
+        Returns False if those transactions are unknown. The caller must then read the previous segment first.
         """
         # A snapshot names transactions that compaction has removed since, with their markers.
         if not self._log.may_have_gaps:
@@ -188,7 +191,7 @@ class LogVerifier:
     def _require_readable_disk(self) -> None:
         """Checks that the disk still works by reading an unrelated file.
 
-        An OSError means that more than one sector has failed.
+        Raises OSError if that read fails too, which shows that the problem is more than one bad sector.
         """
         with suppress(FileNotFoundError):
             open_uncached(self._log.files, f"{self._log.log_dir}/{META_PROPERTIES}").pread(1, 0)
@@ -206,7 +209,7 @@ class LogVerifier:
         return False
 
     def _read_indexes(self, segment: Segment, end_offset: int) -> tuple[OffsetIndex, TimeIndex] | None:
-        """Returns the segment's offset index and time index, or None if an index file is missing or cannot be right."""
+        """Returns the segment's offset index and time index, or None if an index file is missing or invalid."""
         if segment.is_active or segment.awaits_seal or not segment.size:
             with suppress(CorruptIndexError):
                 offsets, times = segment.read_indexes()

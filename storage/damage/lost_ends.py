@@ -1,17 +1,19 @@
 """Lets the only replica of a partition continue without its first or last segments.
 
 People delete old segments to free space, and a copy of a running node lacks the newest ones. No other replica can fill
-such a hole, and waiting would block all new consumers, or all producers. So the log accepts the loss of these offsets:
+in the missing offsets, and waiting for a repair would block all new consumers, or all producers. So the log accepts the
+loss of these offsets:
 
     first segments    the log starts after them, as if retention had deleted them
     last segments     an empty batch takes their offsets, so that none is assigned twice
 
 The empty batch is in a file with the same name as the lost segment, and later records go to a new segment. So if an
-operator puts the lost file back, it overwrites only the empty batch, unless compaction has merged the segment with
-others.
+operator puts the lost file back, only the empty batch is overwritten. The exception is a segment that compaction has
+merged with others.
 
-This applies only to files that are missing or truncated. Damaged or unreadable bytes might still be recovered, so they
-remain a hole. `broker/repair/single_replicas.py` decides which logs may do this. Everything here blocks on the disk.
+This applies only to files that are missing or truncated. Damaged or unreadable bytes might still be recovered, so reads
+keep stopping at them. `broker/repair/single_replicas.py` decides which logs may accept a loss. Everything here blocks
+on the disk.
 """
 
 from __future__ import annotations
@@ -61,7 +63,7 @@ def find_lost_end(log: Log, high_watermark: int) -> range:
 
     The range begins after the surviving batches. It ends at the highest offset that any file mentions, including the
     checkpointed `high_watermark`. But the high watermark alone never counts as proof of lost files, because an ordinary
-    power failure can also leave it beyond the log's end.
+    power failure can also leave the high watermark beyond the log's end.
     """
     start_offset = log.log_end_offset
     holes = [(each, hole) for each in log.segments for hole in each.holes]
@@ -85,8 +87,8 @@ def _is_incomplete_batch(segment: Segment, hole: Defect) -> bool:
     """Whether the damage is just a batch that is cut off by the end of the file, as when a file is copied during a
     write.
 
-    A complete batch with a damaged length field also seems cut off. It is told apart by its checksum, which still
-    matches.
+    A complete batch with a damaged length field also seems cut off. Such a batch still matches its checksum, and so
+    gives False.
     """
     if hole.fault is not BatchFault.TORN:
         return False
@@ -98,11 +100,13 @@ def _is_incomplete_batch(segment: Segment, hole: Defect) -> bool:
 
 
 def accept_lost_end(log: Log, lost: range, now_ms: int) -> None:
-    """Fills the range from `find_lost_end` with an empty batch, so that new records get later offsets. The producer
-    state is rebuilt from the surviving batches.
+    """Lets a log continue after its last segment files were lost.
 
-    Unlike other truncations, this one does not lower the checkpoints first. So if the node crashes halfway, the next
-    start detects the same loss again.
+    `lost` is the offset range that `find_lost_end` has returned. An empty batch takes up these offsets, so that new
+    records get later ones. The producer state is rebuilt from the surviving batches.
+
+    This truncates the log, but unlike other truncations it does not lower the checkpoints first. So if the node crashes
+    halfway, the next start detects the same loss again.
     """
     assert lost.start <= log.log_end_offset <= lost.stop, (lost, log)
     log_start_offset = log.log_start_offset

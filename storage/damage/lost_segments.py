@@ -1,11 +1,12 @@
-"""Finds segments whose `.log` file was deleted, emptied or shortened from outside.
+"""Finds segments whose `.log` file was deleted, emptied or shortened by a person or another program.
 
-Their offsets would look like a gap that compaction has left, so consumers would skip them. A leader that has lost its
-first or last segment would even make its followers delete their copies.
+The lost offsets would look like a gap that compaction has left, so consumers would skip them. A leader that has lost
+its first or last segment would even make its followers delete their copies.
 
 A time index with entries proves that its segment had records, because a node writes the entries after the batches are
-on disk, and deletes the index before the batches. If the index is gone too, only the manifest or a running node knows
-of the segment. `mark_lost` then writes a new time index, so that later starts and `fsck` see the loss.
+on disk, and deletes the index before the batches. If the index is gone too, only the saved list of segments (the
+manifest) or a running node knows of the segment. `mark_lost` then writes a new time index, so that later starts and
+`fsck` see the loss.
 """
 
 from __future__ import annotations
@@ -34,7 +35,8 @@ def find_lost_segments(
     files: ReadableFiles, directory: str, names: Sequence[str], log_start_offset: int, *, is_clean: bool
 ) -> list[int]:
     """Returns the base offsets of the segments whose `.log` file is missing or empty although their time index has
-    entries. `names` is the directory's content before any cleanup."""
+    entries. `names` lists the files in the log's folder, before the loader has removed any.
+    """
     if any(name.endswith(SWAP) for name in names):
         return []  # An interrupted swap leaves any subset of the old files.
     present = set(names)
@@ -56,7 +58,8 @@ def find_lost_segments(
 def find_absent_segments(
     files: ReadableFiles, directory: str, sizes: Mapping[int, int], listed: Iterable[int], synced: range
 ) -> list[int]:
-    """Returns the base offsets of the segments that the manifest lists, but that are missing from the folder.
+    """Returns the base offsets of segments that are missing from a log's folder, although the saved list of segments
+    (the manifest) has them.
 
     `listed` are the base offsets in the manifest. `sizes` maps the base offset of each existing file to its size.
     `synced` is the range of offsets that the log is known to have on disk. A missing segment is ignored if it lay
@@ -84,7 +87,7 @@ def end_of_file(files: ReadableFiles, directory: str, base_offset: int) -> int |
 def mark_lost(files: Files, directory: str, base_offset: int, newest_ms: int) -> None:
     """Creates an empty placeholder for a lost segment.
 
-    Retention treats it as if its newest record had the timestamp `newest_ms`.
+    Retention treats the placeholder as if its newest record had the timestamp `newest_ms`.
     """
     index = TimeIndex(base_offset)
     path = f"{directory}/{file_name(base_offset, '')}"
@@ -106,9 +109,9 @@ def find_shortened_segments(
 ) -> list[int]:
     """Returns the base offsets of the closed segments that have lost their last batches.
 
-    `sizes` are the base offsets and file sizes in the manifest. After a crash, pass the recovery point as `synced_end`.
-    Later segments are then skipped: their indexes may date from before a truncation, and would make them look
-    shortened.
+    `sizes` are the base offsets and file sizes in the saved list of segments (the manifest). After a crash, pass the
+    recovery point as `synced_end`. Later segments are then skipped: their indexes may date from before a truncation,
+    and would make them look shortened.
     """
     if any(name.endswith(SWAP) for name in names):
         return []
@@ -147,10 +150,11 @@ def find_outdated_segments(files: ReadableFiles, directory: str, names: Sequence
 def _is_shortened(
     files: ReadableFiles, directory: str, base_offset: int, following: int, stored_size: int | None
 ) -> bool:
-    """Whether the segment file has lost its last batches, according to its indexes or to its size in the manifest.
+    """Whether the segment file has lost its last batches, according to its indexes or to its previously recorded size
+    (`stored_size`).
 
-    An index has no checksum, so one wrong field proves nothing. Its last entry counts only if both the offset and the
-    position (or timestamp) lie beyond the batches in the file.
+    An index has no checksum, so one wrong field proves nothing. The last index entry counts as proof only if both the
+    offset and the position (or timestamp) lie beyond the batches in the file.
     """
     prefix = f"{directory}/{file_name(base_offset, '')}"
     path = prefix + LOG

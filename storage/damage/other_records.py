@@ -1,6 +1,6 @@
 """Compares the intact batches of two replicas.
 
-If they differ, the replicas have diverged, and a repair must not choose between them.
+If the batches differ, the replicas have diverged, and a repair must not choose between them.
 """
 
 from __future__ import annotations
@@ -20,8 +20,10 @@ class OtherRecordsError(Exception):
 
 
 def read_intact_batches(segment: Segment, defect: Defect) -> Iterator[RecordBatch]:
-    """Yields the intact batches in a defect's range, if the defect is only a suspect leader epoch. Yields nothing for
-    other defects. This blocks on the disk."""
+    """Yields the batches in a damaged range of a segment, if only their leader epoch is suspect.
+
+    Yields nothing for other kinds of damage. This blocks on the disk.
+    """
     if defect.evidence is Evidence.OTHER_EPOCH or defect.fault is BatchFault.WRONG_EPOCH:
         chain = BatchChain(segment.file(), defect.end_position, defect.start_offset, defect.end_offset)
         chain.position = defect.position
@@ -29,7 +31,8 @@ def read_intact_batches(segment: Segment, defect: Defect) -> Iterator[RecordBatc
 
 
 def check_replacement(segment: Segment, defect: Defect, fetched: Sequence[RecordBatch]) -> None:
-    """Checks that the batches fetched for a repair agree with the defect's intact records.
+    """Checks that the batches fetched for a repair agree with the local records that are still intact in the damaged
+    range.
 
     Raises OtherRecordsError if not.
     """

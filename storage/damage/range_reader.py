@@ -1,4 +1,6 @@
-"""Reads a range of a log from the disk again, as one digest or as a hash of each record. This works on any thread.
+"""Reads a range of a log's offsets from the disk, for a comparison between replicas.
+
+The result is one digest for the range, or a hash of each record. This works on any thread.
 
 The caller must check afterwards that the log was not truncated meanwhile. Damaged data must not look like a difference
 between replicas, so a range ends before any segment with damage.
@@ -38,8 +40,9 @@ class RangeDigest(msgspec.Struct, frozen=True, array_like=True, tag="digest", gc
     sum: int
     size: int
     first_offset: int
-    """The first offset that the digest covers. This is normally the start of the range, but is lower if the range
-    starts inside a batch."""
+    """The first offset that the digest covers. This is normally the start of the requested offset range, but is lower
+    if that range starts inside a batch.
+    """
 
 
 class RecordHash(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -47,7 +50,7 @@ class RecordHash(msgspec.Struct, frozen=True, array_like=True, gc=False):
     hash: int
     is_certain: bool
     """Whether the record's offset is known to be correct. No checksum covers a batch's base offset, so a neighbouring
-    batch has to confirm it. Always False for records in old formats, because compaction converts them.
+    batch has to confirm that offset. Always False for records in old formats, because compaction converts them.
     """
 
 
@@ -98,7 +101,7 @@ def read_digest(log: ReadableLog, start_offset: int, end_offset: int, max_bytes:
 def read_records(log: ReadableLog, start_offset: int, end_offset: int) -> RangeRecords | UnreadableRange:
     """Returns a hash of each record in a range of offsets.
 
-    The range is cut short at RECORDS_MAX or at the end of a segment.
+    The range is cut short after RECORDS_MAX records, or at the end of a segment.
     """
     for segment, segment_end in _list_segments(log, start_offset, end_offset):
         with suppress(OSError, ApiError, DecodeError):
@@ -159,8 +162,8 @@ def _list_segments(log: ReadableLog, start_offset: int, end_offset: int) -> Iter
 def _read(log: ReadableLog, segment: Segment, start_offset: int, end_offset: int, max_bytes: int) -> tuple[bytes, int]:
     """Reads the segment's batches that end between `start_offset` and `end_offset`.
 
-    Returns their bytes, and the offset at which the read ended. That is below `end_offset` if the batches exceed about
-    `max_bytes`.
+    Returns their bytes, and the offset at which the read ended. That offset is below `end_offset` if the batches exceed
+    about `max_bytes`.
     """
     if segment.holes:
         raise DecodeError("the segment has holes")

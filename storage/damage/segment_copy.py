@@ -24,7 +24,7 @@ from storage.segment import CLEANED, Segment
 
 COPIED_BYTES: Final = 1 << 20
 RESERVES_KEPT: Final = 4
-"""The free space that a repair must leave, in multiples of the disk reserve.
+"""The free space that a repair must leave, in multiples of the log directory's reserved bytes.
 
 People delete segments because the disk is full, and a repair must not fill it again.
 """
@@ -41,7 +41,9 @@ def measure_space_for_copies(space: DiskSpace) -> int | None:
 
 
 def check_space_for_copy(space: DiskSpace, size: int) -> None:
-    """Raises DiskFullError if a copy of this size would leave producers too little space."""
+    """Raises DiskFullError if a repaired segment copy of `size` bytes would leave too little disk space for
+    producers.
+    """
     usable = measure_space_for_copies(space)
     if usable is not None and size > usable:
         raise DiskFullError(space.path, "not enough free disk space for a repaired copy")
@@ -91,18 +93,23 @@ class SegmentCopy:
                 self.append(file.pread(size, start).ljust(size, b"\0"))
 
     def keep_defect(self, defect: Defect) -> None:
-        """Copies the bytes of a defect that could not be repaired. A hole stays a hole in the copy."""
+        """Copies a damaged or suspect range from the old segment to the new one, because the range could not be
+        repaired.
+
+        If reads stopped at that range in the old segment, they stop there in the new one too.
+        """
         position = self.new.size
         self.keep(defect.position, defect.end_position)
         if defect.is_hole:
             self.new.set_holes([*self.new.holes, defect._replace(position=position, end_position=self.new.size)])
 
     def keep_part(self, hole: Defect, offsets: range) -> None:
-        """Marks `offsets` as still damaged in the copy. They are the part of `hole` that no other replica could supply.
+        """Marks `offsets` as still damaged in the copy. These offsets are the part of the damaged range `hole` that no
+        other replica could supply.
 
         The file needs invalid bytes at that place, or the next scan would take the missing offsets for an ordinary gap.
         So the old damaged bytes are copied, or else a batch header with an invalid magic value is written. Zeros are
-        avoided, because they would crash librdkafka if another release served them.
+        avoided, because another release might serve them to clients, and they crash librdkafka.
         """
         new = self.new
         position = new.size
@@ -114,7 +121,7 @@ class SegmentCopy:
         new.set_holes([*new.holes, Defect(Evidence.DAMAGED_BYTES, offsets.start, offsets.stop, position, new.size)])
 
     def finish(self) -> None:
-        """Syncs the copy, reads it back from the disk, and writes its indexes."""
+        """Syncs the repaired copy of the segment, reads it back from the disk, and writes its indexes."""
         old = self._old
         new = self.new
         new.file().sync()

@@ -1,4 +1,5 @@
-"""Merges another replica's batches into a compacted log that has holes. All of this blocks on the disk.
+"""Merges another replica's batches into a compacted log that has holes (damaged or missing offset ranges). All of this
+blocks on the disk.
 
 The other replica is the *source*. Each replica compacts on its own schedule, so copying only the hole's offsets could
 bring a deleted key back, in two ways:
@@ -8,8 +9,9 @@ bring a deleted key back, in two ways:
 - The hole had a tombstone or a transaction marker that the source has already removed, and this log still has the
   earlier records to which it applied. So the merge removes the earlier batches that the source no longer has.
 
-Only the second rule removes intact batches. It is risky, because a source that has lost those batches looks like one
-that has compacted them. So it applies only to the *dependent* offsets, which `find_dependent_offsets` returns.
+Only the second rule removes intact batches. That rule is risky, because a source that has lost those batches looks like
+one that has compacted them. So the rule applies only to the *dependent* offsets, which `find_dependent_offsets`
+returns.
 """
 
 from __future__ import annotations
@@ -25,12 +27,12 @@ from storage.segment import Segment
 
 
 def find_dependent_offsets(log: Log, holes: Sequence[Defect]) -> range:
-    """Returns the range of offsets whose records may depend on a tombstone or transaction marker that was lost in
-    `holes`.
+    """Returns the range of offsets whose records may depend on a tombstone or transaction marker that was lost in one
+    of the damaged ranges `holes`.
 
-    If a hole lies in the uncompacted part of the log, it may have held a tombstone for any earlier record. The range
-    then starts at 0. In the compacted part, tombstones have already taken effect, and only markers matter. The range
-    then starts at the earliest transaction that is open at a hole.
+    If a hole lies in the uncompacted part of the log, the hole may have held a tombstone for any earlier record. The
+    result then starts at 0. In the compacted part, tombstones have already taken effect, and only markers matter. The
+    result then starts at the earliest transaction that is open at a hole.
     """
     end_offset = holes[-1].end_offset if holes else 0
     if end_offset > (log.first_dirty_offset or 0):
@@ -52,7 +54,9 @@ def find_dependent_offsets(log: Log, holes: Sequence[Defect]) -> range:
 
 
 class SegmentMerge:
-    """Writes one segment's copy from two ordered streams of batches: the local ones, and those of the source."""
+    """Writes the repaired copy of a compacted segment, by merging its intact batches with the batches of another
+    replica (the source).
+    """
 
     def __init__(self, old: Segment, copy: SegmentCopy, dependent: range, clean_end: int) -> None:
         """Prepares the merge of one segment.
@@ -71,7 +75,7 @@ class SegmentMerge:
     def add(self, found: Sequence[RecordBatch] | range) -> None:
         """Merges the source replica's next batches into the copy.
 
-        A `range` stands for offsets that the source cannot read.
+        If `found` is a `range`, it has offsets that the source replica cannot read.
         """
         copy = self._copy
         if not isinstance(found, range):
@@ -84,11 +88,16 @@ class SegmentMerge:
         copy.append_batches(self._take_local(found.stop, range(0)))
 
     def finish(self, end_offset: int) -> None:
-        """Copies the remaining local batches below `end_offset`, once the source replica has no more batches there."""
+        """Copies the remaining local batches below `end_offset`.
+
+        Call this when the source replica has no more batches below that offset.
+        """
         self._copy.append_batches(self._take_local(end_offset, self._dependent))
 
     def _take_local(self, end_offset: int, removed: range) -> Iterator[RecordBatch]:
-        """Yields the next local batches below `end_offset`, except the data batches in `removed`."""
+        """Yields the next local batches below `end_offset`, and skips data batches whose base offset is in
+        `removed`.
+        """
         while (batch := self._next) is not None and batch.base_offset < end_offset:
             self._next = next(self._batches, None)
             if batch.is_control or batch.base_offset not in removed:
@@ -96,8 +105,8 @@ class SegmentMerge:
                 yield batch
 
     def _merge(self, batches: Sequence[RecordBatch]) -> Iterator[RecordBatch]:
-        """Yields the source replica's batches and the local batches in offset order. Where they overlap, only one of
-        the two is yielded.
+        """Yields the source replica's batches and the local batches in offset order. If a batch from the source
+        overlaps a local batch, only one of the two is yielded.
         """
         for batch in batches:
             yield from self._take_local(batch.base_offset, self._dependent)
@@ -112,7 +121,7 @@ class SegmentMerge:
                 yield batch
 
     def _replaces(self, batch: RecordBatch, local: RecordBatch) -> bool:
-        """Whether the source's batch takes the place of the local one that it overlaps."""
+        """Whether `batch`, which comes from another replica, should replace the local batch that it overlaps."""
         # Compaction keeps a batch's offsets and epoch. The empty batch that stands for an accepted loss has no epoch.
         if len({(each.base_offset, each.next_offset, each.partition_leader_epoch) for each in (batch, local)}) > 1:
             return False

@@ -11,24 +11,27 @@ class LostStart(NamedTuple):
     """The first segments of a log, whose files were lost. The log remembers them, because the files may be put back."""
 
     log_start_offset: int
-    """The log start offset before the loss. Earlier records were deleted on purpose."""
+    """The log start offset before the loss. Records below this offset were deleted on purpose."""
     segments: tuple[int, ...]
 
 
 class DamageState:
     """The missing offsets of one log, and the progress of its repair.
 
-    Only its methods and `Log` change it. The defaults are class attributes, which saves memory, since nearly all logs
-    keep them."""
+    Only this class's methods and `Log` change the fields. The defaults are class attributes. That saves memory, since
+    nearly all logs keep the defaults.
+    """
 
     missing: Defect | None = None
     """The most recently found range of offsets that seems to be missing.
 
-    The evidence is too weak to stop reads, so readers skip it.
+    The evidence is too weak to stop reads, so readers skip these offsets.
     """
     _missing_until = 0
     shared_gaps: frozenset[int] = frozenset()
-    """The end offsets of the gaps that all replicas share, as after compaction or an accepted loss."""
+    """The end offsets of the offset gaps that all replicas have. Such gaps come from compaction, for example, or from
+    an accepted loss of records.
+    """
     is_being_merged = False
     """Whether a repair has begun to merge another replica's batches into this compacted log."""
     accepted: tuple[Defect, ...] = ()
@@ -51,25 +54,28 @@ class DamageState:
         self.missing = defect
 
     def find_missing(self, log_start_offset: int) -> Defect | None:
-        """Returns `missing`, or None once the log start offset has advanced so far that the missing offsets no longer
-        matter."""
+        """Returns the range of offsets that seems to be missing from the log, or None.
+
+        The range is no longer returned once the log start offset has advanced so far that these offsets no longer
+        matter.
+        """
         return self.missing if log_start_offset < self._missing_until else None
 
     def clear_missing(self) -> None:
-        """Stops reporting offsets as missing. Call this when they are copied from another replica, or when their loss
-        is accepted.
+        """Stops reporting offsets as missing. Call this when the missing records have been copied from another replica,
+        or when their loss is accepted.
         """
         self.missing = None
 
     def confirm_gap(self, gap: Defect, log_start_offset: int) -> None:
-        """Records that the other replicas have the same gap, and stops reporting it as missing."""
+        """Records that the other replicas have the same offset gap, and stops reporting its offsets as missing."""
         assert gap.verdict is Verdict.COMPARE, gap
         self.shared_gaps = frozenset(each for each in (*self.shared_gaps, gap.end_offset) if each > log_start_offset)
         if self.missing == gap:
             self.missing = None
 
     def accept(self, loss: Defect) -> None:
-        """Records that the log continues without these offsets."""
+        """Records that the loss of an offset range is accepted, so that the log continues without those records."""
         assert loss.verdict is Verdict.REPORT and loss.start_offset < loss.end_offset, loss
         for earlier in self.accepted:
             if earlier.evidence is loss.evidence and earlier.end_offset == loss.start_offset:
@@ -84,5 +90,8 @@ class DamageState:
         self._lost_start_until = local_start_offset
 
     def find_lost_start(self, local_start_offset: int) -> LostStart | None:
-        """Returns what `note_lost_start` has stored, or None if the log's local start offset has changed since then."""
+        """Returns the log's lost first segments, as stored by `note_lost_start`.
+
+        Returns None if there are none, or if the log's local start offset has changed since that call.
+        """
         return self._lost_start if local_start_offset == self._lost_start_until else None

@@ -1,4 +1,6 @@
-"""Reads a file from the disk itself. A buffered read would check the page cache instead, and evict useful pages."""
+"""Reads a file from the disk itself. A check for damage needs this: an ordinary read could return the copy in the page
+cache, and would evict useful pages.
+"""
 
 from __future__ import annotations
 

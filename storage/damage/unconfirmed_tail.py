@@ -1,11 +1,12 @@
 """Describes the last batches of a recovered log, if their offsets or leader epochs may be damaged.
 
 No checksum covers those two fields. Within a log, the next batch reveals a wrong value, but the last batch has no next
-one. If it follows a gap or begins a new epoch, that may be compaction or an election, or it may be a flipped bit. Such
-a batch is the *unconfirmed tail*. If two unsynced batches have epochs that are out of order, either may be wrong, and
-the tail reaches from them to the end of the log.
+one. The last batch may follow an offset gap, or begin a new epoch. The cause may be compaction or an election, but also
+a flipped bit. Such a batch is the *unconfirmed tail*. If two unsynced batches have epochs that are out of order, either
+may be wrong, and the tail reaches from them to the end of the log.
 
-Recovery keeps the tail, because it may be the only copy. A follower replaces it unless it matches the leader's log.
+Recovery keeps the tail, because it may be the only copy of these records. A follower replaces its tail unless the tail
+matches the leader's log.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from protocol.wire import Buffer
 
 class UnconfirmedTail(NamedTuple):
     previous_end: int
-    """The offset after the last batch before the unconfirmed tail."""
+    """The offset after the last trusted batch. The batches that follow may have a damaged offset or leader epoch."""
     base_offset: int
     next_offset: int
     leader_epoch: int
@@ -32,8 +33,9 @@ class UnconfirmedTail(NamedTuple):
 
     @property
     def is_suspect(self) -> bool:
-        """Whether these batches are probably damaged. Beginning a new leader epoch is not enough, because every
-        election causes that.
+        """Whether the log's last batches are probably damaged.
+
+        A batch that only begins a new leader epoch is not suspect, because a new epoch begins after every election.
         """
         return self.gap > 0 or self.is_out_of_order
 
@@ -41,8 +43,8 @@ class UnconfirmedTail(NamedTuple):
         """Whether the unconfirmed batches at the end of the follower's log match the leader's log, so that they can be
         kept.
 
-        `records` are the leader's batches from `previous_end` on. Returns None if they are empty or damaged, so that no
-        decision is possible.
+        `records` are the leader's batches from `previous_end` on. Returns None if `records` is empty or damaged,
+        because no decision is possible then.
         """
         try:
             batches = list(iter_batches(records, partial_tail=True))

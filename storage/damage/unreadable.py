@@ -4,8 +4,8 @@ The bytes of an unreadable block are replaced with a filler that no checksum or 
 the same path as any other damage: batches become a hole, and an index is rebuilt. The filler is not zeros, because a
 record may really contain zeros, and a torn write leaves zeros too.
 
-Many unreadable blocks at once point to a failing disk or cable. Then the error is raised, and the log directory goes
-offline with its files unchanged. Never use this module for bytes that are sent to a client.
+Many unreadable blocks at once point to a failing disk or cable. In that case the disk's error is raised, and the log
+directory goes offline with its files unchanged. Never use this module for bytes that are sent to a client.
 """
 
 from __future__ import annotations
@@ -16,13 +16,13 @@ from storage.failures import UNREADABLE
 from storage.files import BLOCK_BYTES, PositionalReader, ReadableFiles
 
 UNREADABLE_BLOCKS_MAX: Final = 64
-"""The most unreadable blocks that one read tolerates. With more, it raises the disk's error. A read usually covers a
-megabyte.
+"""The most unreadable blocks that one read tolerates. With more, the read raises the disk's error. A read usually
+covers a megabyte.
 """
 _FILLER: Final = b"\xba\xd5\xec\xf0" * (BLOCK_BYTES // 4)
 """The bytes that stand in for an unreadable block.
 
-Each has its top bit set, so any number that begins in them is negative.
+Each byte has its top bit set, so any signed integer that begins in these bytes is negative.
 """
 
 
@@ -67,7 +67,7 @@ class TolerantReader:
 
 
 def read_range(file: PositionalReader, size: int, position: int) -> bytes:
-    """Reads a range that lies within the file, with the filler for unreadable blocks."""
+    """Reads a byte range, which must lie within the file. Unreadable blocks are replaced with invalid filler bytes."""
     try:
         return file.pread(size, position)
     except OSError as error:
@@ -80,7 +80,7 @@ def read_whole_file(files: ReadableFiles, path: str) -> bytes:
     """Reads an index, a checkpoint or a snapshot.
 
     If any block is unreadable, the whole result consists of invalid filler bytes. Most of these files have no checksum,
-    so partial damage could go unnoticed.
+    so filler bytes in only one block could go unnoticed.
     """
     try:
         return files.read_bytes(path)

@@ -1,6 +1,7 @@
 """Verifies a segment: its batches, and its three indexes against them. This only reads, and works on any thread.
 
-Ordinary batches take a fast path in C. It stops before anything unusual, which `BatchChain` and `_add` then judge.
+Ordinary batches take a fast path in C. The fast path stops before any unusual batch, which `BatchChain` and `_add` then
+check in Python.
 """
 
 from __future__ import annotations
@@ -28,8 +29,8 @@ from storage.transaction_index import AbortedTransaction
 DOUBTS_MAX: Final = 8
 """The maximum number of offset gaps and suspect leader epochs to report for one segment.
 
-A larger number points to another cause than damaged batches: the log was compacted, or the leader epoch checkpoint is
-wrong.
+If a segment has more, its batches are probably not damaged. More likely the log was compacted, or the leader epoch
+checkpoint is wrong.
 """
 _NEW_TRANSACTIONS: Final = array("q", bytes(16 * 64))
 """A zeroed array in which the C code reports the transactions that begin during one call."""
@@ -37,8 +38,11 @@ _NO_DIGESTS: Final = DigestBuilder(0, 0, 0)
 
 
 class SegmentVerification:
-    """One pass over a segment file. Call the `expect_` methods to have its indexes checked too, and then `run` or
-    `steps`. The results are in the public attributes."""
+    """Checks one segment file for damage, in a single pass.
+
+    To have the indexes checked too, first call the `expect_` methods. Then call `run` or `steps`. The results are in
+    the public attributes.
+    """
 
     def __init__(
         self,
@@ -63,14 +67,16 @@ class SegmentVerification:
         self._digests = _NO_DIGESTS
         self.holes: list[Defect] = []
         self.doubts: list[Defect] = []
-        """The ranges that may be damaged but may also be harmless. They have to be compared with other replicas."""
+        """The offset ranges that may be damaged but may also be harmless. They have to be compared with other
+        replicas.
+        """
         self.max_timestamp = NO_TIMESTAMP
         self.last_epoch_start: RecordBatch | None = None
         """The first batch of the segment's latest leader epoch."""
         self.has_wrong_entries = False
         """Whether the offset index or the time index contradicts the batches.
 
-        If the segment has holes, ignore this value and the results on transactions.
+        If damaged or missing records were found (`holes`), ignore this value and the results about transactions.
         """
         self.aborted: list[AbortedTransaction] = []
         self.open_transactions: dict[int, int] = {}
@@ -87,8 +93,9 @@ class SegmentVerification:
 
         `open_at_start` has the first offset of each transaction that is open at the segment's start, by producer id.
 
-        Retention or compaction may have removed a transaction's first batches. Its index entry then has a lower first
-        offset than the scan finds. Such an entry is accepted if `may_be_removed(first_offset)` returns True.
+        Retention or compaction may have removed a transaction's first batches. That transaction's index entry then has
+        a lower first offset than the scan finds. Such an entry is accepted if `may_be_removed(first_offset)` returns
+        True.
         """
         self.open_transactions = dict(open_at_start)
         self._stored_aborted = {each.last_offset: each for each in stored}
@@ -134,8 +141,8 @@ class SegmentVerification:
         yield batches.position - reported
 
     def _note(self, defect: Defect) -> None:
-        """Adds the defect to `holes` if the damage is certain, or to `doubts` if it needs a comparison with other
-        replicas. An offset gap in a compacted log is ignored.
+        """Adds a suspect range of offsets to `holes` if the damage is certain, or to `doubts` if it needs a comparison
+        with other replicas. An offset gap in a compacted log is ignored.
         """
         if defect.verdict is Verdict.HOLE:
             self.holes.append(defect)
@@ -189,7 +196,7 @@ class SegmentVerification:
             self.aborted.append(AbortedTransaction(marker.producer_id, first_offset, offset, stable_offset))
 
     def _take_fast_path(self, last: RecordBatch) -> None:
-        """Lets the C code verify the buffered batches after `last`, until it meets anything unusual."""
+        """Lets the C code verify the buffered batches after `last`, up to the first unusual batch."""
         batches = self._chain
         offsets = self._offset_index
         times = self._time_index

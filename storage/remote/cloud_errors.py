@@ -104,7 +104,10 @@ def _network_cause(text: str, server: str) -> str | None:
 
 
 def first_line(error: Exception) -> str:
-    """Returns the start of the message without the queries of its URLs, which may contain a token."""
+    """Returns the first line of the error's message, shortened if it is long.
+
+    The query strings of URLs are removed, because they may contain a token.
+    """
     return re.sub(r"\?\S+", "", str(error).partition("\n")[0])[: 2 * _MAX_DETAIL]
 
 

@@ -1,10 +1,10 @@
 """S3, Google Cloud Storage and Azure Blob Storage, through obstore.
 
-obstore repeats a request that fails or hangs a few times, so that one part does not fail a large upload. Longer outages
-are left to the callers, who retry whole jobs and report the failure meanwhile.
+If a request fails or hangs, obstore retries it a few times, so that one failed part does not fail a large upload.
+Longer outages are left to the callers, who retry whole jobs and report the failure meanwhile.
 
-A bucket with Object Lock refuses uploads without a checksum. Some S3 servers refuse those with one, and it costs CPU
-time. So uploads get a checksum once the bucket has asked for it.
+A bucket with Object Lock refuses uploads without a checksum. But some S3 servers refuse uploads that have a checksum,
+and computing it costs CPU time. So uploads get a checksum only after the bucket has demanded one.
 """
 
 from __future__ import annotations
@@ -40,7 +40,9 @@ PART_BYTES: Final = 5 << 20
 """The part size of multipart uploads. It is S3's minimum, and S3's 10,000 parts are enough for any segment."""
 _PARTS_IN_FLIGHT: Final = 2
 _SMALL_BYTES: Final = 64 << 10
-"""The largest upload that uses the timeouts of ordinary requests, because even a slow link sends it at once."""
+"""Uploads up to this size use the short timeouts of ordinary requests, because even a slow link sends so few bytes
+quickly.
+"""
 _SLOWEST_BYTES_PER_SECOND: Final = 4 << 10
 _KEYS_PER_REQUEST: Final = 1000
 _RELOAD_KEYS_S: Final = 10
@@ -67,7 +69,7 @@ class CloudStore:
         """Returns a cached obstore client.
 
         The client for large bodies has a long timeout, so that slow transfers can finish. `idle_connections.py` detects
-        when one of them stalls.
+        when such a transfer stalls.
         """
         has_checksums = self._needs_checksums
         if (key := (is_for_large_bodies, has_checksums)) not in self._clients:
@@ -177,7 +179,8 @@ class CloudStore:
 class _UploadSource:
     """Wraps the iterator of an upload's parts, and counts their bytes.
 
-    It also saves any exception that the iterator raises, because obstore would wrap it in an error of its own.
+    It also saves any exception that the iterator raises, because obstore would wrap that exception in an error of its
+    own.
     """
 
     def __init__(self, parts: Iterable[Buffer]) -> None:
@@ -202,8 +205,9 @@ class _UploadSource:
         return part
 
     def read(self, size: int) -> list[Buffer]:
-        """Takes parts from the upload until more than `size` bytes have been taken or no parts are left, and returns
-        them."""
+        """Returns the next parts of the upload. Parts are taken until they add up to more than `size` bytes, or until
+        none are left.
+        """
         parts = []
         for part in self:
             parts.append(part)
@@ -213,7 +217,7 @@ class _UploadSource:
 
 
 def _drain(parts: list[Buffer]) -> Iterator[Buffer]:
-    """Yields the parts and drops them, so that they do not stay in memory for the whole upload."""
+    """Yields the parts and removes each from the list, so that they do not stay in memory for the whole upload."""
     while parts:
         yield parts.pop(0)
 
@@ -277,7 +281,7 @@ def _open_s3(location: StoreLocation, endpoint: str | None, source: CredentialSo
 
 
 class _KeyProvider:
-    """Supplies AWS keys to obstore. It gives them a short expiry time, so that obstore asks again soon and a changed
+    """Supplies AWS keys to obstore. The keys get a short expiry time, so that obstore asks again soon and a changed
     credentials file takes effect.
     """
 

@@ -2,8 +2,8 @@
 
 obstore reads credentials from the environment in its own order. If it finds no complete set, it silently asks the
 cloud's instance metadata service. So this module chooses the source, checks that it is complete, and hides the
-variables of all others while a store is opened. With a custom endpoint, missing credentials are reported immediately,
-instead of after a timeout of the metadata service.
+environment variables of all other sources while a store is opened. With a custom endpoint, missing credentials are
+reported immediately, instead of after a timeout of the metadata service.
 """
 
 from __future__ import annotations
@@ -101,8 +101,8 @@ class CredentialSource(NamedTuple):
 
 @contextmanager
 def only_variables_of(source: CredentialSource, scheme: str) -> Iterator[None]:
-    """Temporarily hides the environment variables of all other credential sources. obstore reads them only while it
-    opens a store.
+    """Temporarily hides the environment variables of all credential sources except `source`. obstore reads the
+    environment only while it opens a store.
     """
     names = {*_CREDENTIAL_VARIABLES[scheme], *_CONTAINER_VARIABLES} - {source.name}
     if source.name != "AWS_ACCESS_KEY_ID":

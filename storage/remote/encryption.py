@@ -1,8 +1,8 @@
-"""The envelope encryption of Aiven's plug-in.
+"""Encrypts and decrypts segments in tiered storage, with the envelope encryption of Aiven's tiered storage plug-in.
 
-Each segment has a random AES-256 data key, which its manifest holds encrypted with an RSA public key (OAEP with
-SHA3-512, which `cryptography` lacks and pycryptodome has). Each chunk and each index is `IV | ciphertext | tag` of
-AES-GCM. Keys and IVs come from the operating system even in a simulation.
+Each segment has a random AES-256 data key, which is stored in the segment's manifest, encrypted with an RSA public key
+(OAEP with SHA3-512, which `cryptography` lacks and pycryptodome has). Each chunk and each index is
+`IV | ciphertext | tag` of AES-GCM. Keys and IVs come from the operating system even in a simulation.
 """
 
 from __future__ import annotations
@@ -57,7 +57,9 @@ def new_cipher(key_pair: KeyPair) -> SegmentCipher:
 
 @lru_cache(maxsize=256)
 def open_cipher(encryption: Encryption, key_pairs: tuple[KeyPair, ...], key: str) -> SegmentCipher:
-    """Returns the cipher of an existing segment. `key` names its object in errors."""
+    """Returns the cipher that decrypts an existing remote segment. `key` is the object key, and is only used in error
+    messages.
+    """
     key_pair = next((each for each in key_pairs if each.id == encryption.key_pair_id), None)
     if key_pair is None:
         raise StoreAccessError(

@@ -1,4 +1,4 @@
-"""The errors of object stores. Each has a message of one line, and can be pickled."""
+"""The errors of object stores. Each error has a one-line message, and can be pickled."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import ClassVar
 
 
 class StoreError(Exception):
-    """A request to an object store failed. A failed write may still take effect, even later."""
+    """A request to an object store failed. A failed write may still take effect, even after this error was raised."""
 
     retriable: ClassVar[bool] = False
     """Whether the same request may succeed soon, without a change by an operator."""
@@ -20,13 +20,13 @@ class StoreUnavailableError(StoreError):
 
 
 class StoreProcessError(StoreUnavailableError):
-    """The node's I/O process died during the job, or cannot be started."""
+    """The child process that accesses the object store died during a job, or cannot be started."""
 
 
 class ChecksumRequiredError(StoreUnavailableError):
     """The bucket has Object Lock, and rejected an upload without a checksum.
 
-    This process adds checksums to all further uploads.
+    From now on, the process that got this error adds checksums to all uploads.
     """
 
 
@@ -55,11 +55,16 @@ class ObjectNotFoundError(DamagedCopyError):
 
 
 class ObjectArchivedError(DamagedCopyError):
-    """The object is in a storage class that cannot be read until an operator has retrieved it."""
+    """The object is in a storage class that cannot be read until an operator has restored the object from the
+    archive.
+    """
 
 
 class ObjectExistsError(StoreError):
-    """A conditional create found an object. It may be the caller's own, from an attempt whose response was lost."""
+    """An object could not be created, because its key is taken.
+
+    The existing object may be the caller's own, from an earlier attempt whose response was lost.
+    """
 
 
 class CorruptObjectError(DamagedCopyError):
@@ -67,7 +72,7 @@ class CorruptObjectError(DamagedCopyError):
 
 
 class PartlyCorruptError(CorruptObjectError):
-    """Parts of a range of an encrypted object fail authentication.
+    """A byte range was read from an encrypted object, and parts of that range fail authentication.
 
     `data` holds the decrypted range. It is valid except in the byte ranges that `holes` lists.
     """
@@ -79,7 +84,7 @@ class PartlyCorruptError(CorruptObjectError):
 
 
 class LocalFileError(StoreError):
-    """A job cannot read or write one of the node's files, for example because it was deleted or truncated."""
+    """An object store job cannot read or write a local file, for example because the file was deleted or truncated."""
 
     retriable = True
 

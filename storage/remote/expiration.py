@@ -1,7 +1,7 @@
-"""Selects the remote segments to delete. Pure.
+"""Selects the segments to delete from tiered storage. The functions here do no I/O.
 
-Retention only moves the log start offset; segments are then deleted because they lie below it. So no reader is ever
-promised an offset whose segment is gone. Counterpart: RemoteLogManager.RLMExpirationTask, which counts overlapping
+Retention only moves the log start offset; segments are then deleted because they lie below that offset. So no reader is
+ever promised an offset whose segment is gone. Counterpart: RemoteLogManager.RLMExpirationTask, which counts overlapping
 segments twice, and leaves failed copies until retention reaches them.
 """
 
@@ -59,8 +59,8 @@ def expired_unreferenced(
     """Yields the remote segments that are older than retention.ms and share no records with the log. An unclean
     election can leave such segments.
 
-    Normally a segment is deleted when the log start offset passes its end. These segments need their own rule, because
-    the log may never reach their offsets.
+    Normally a segment is deleted when the log start offset passes its end. The segments yielded here need their own
+    rule, because the log may never reach their offsets.
     """
     for segment in segments:
         is_needed = lineage.common_end(segment) > segment.start_offset
@@ -75,8 +75,9 @@ def _is_too_old(segment: RemoteSegment, config: LogConfig, now_ms: int) -> bool:
 def _log_segments(
     segments: Iterable[RemoteSegment], lineage: Lineage, offset: int
 ) -> Iterator[tuple[RemoteSegment, int]]:
-    """Yields the log's remote segments from `offset` on, each with its size minus the part that overlaps an earlier
-    segment.
+    """Yields the log's remote segments from `offset` on, each with a size in bytes.
+
+    If a segment overlaps an earlier one, the size leaves out the overlapping part.
     """
     covered = 0
     for segment in segments:
@@ -88,7 +89,7 @@ def _log_segments(
 
 
 def obsolete_segments(partition: RemotePartition, lineage: Lineage, start_offset: int) -> Iterator[RemoteSegment]:
-    """Yields the finished segments below the log start offset, oldest first.
+    """Yields the completely uploaded remote segments below the log start offset, oldest first.
 
     A segment is skipped if its last leader epoch is newer than the log's epoch at `start_offset`. Such a segment may be
     part of another replica's log.
@@ -110,8 +111,8 @@ def failed_copies(
     `started_before_ms` are considered.
 
     An upload that seems to have failed may still get its COPY_FINISHED event. Brokers would then delete their local
-    segment, and rely on the upload. So an upload is deleted only when the log does not need it: other remote segments
-    have its records, or the records lie below `start_offset`.
+    segment, and rely on the upload. So an upload is deleted only when the log does not need its data: other remote
+    segments have its records, or the records lie below `start_offset`.
     """
     if not lineage.epochs:
         return

@@ -1,7 +1,7 @@
 """An object store in a folder, such as a network mount. Each object is a file, as in Aiven's FileSystemStorage.
 
-An object is written under a temporary name, synced and renamed. The folder itself must exist: if a mount is missing,
-objects must not land on the disk below it.
+An object is written under a temporary name, synced and renamed. The folder itself must exist: otherwise, if a network
+mount were missing, objects would end up on the local disk.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ _ACCESS_ERRORS: Final = (errno.EACCES, errno.EPERM, errno.EROFS, errno.ENOTDIR)
 
 
 class FolderStore:
-    """An object store in a folder of any `Files`.
+    """An object store in a folder, which is accessed through any implementation of the file system interface `Files`.
 
     Its `create` is atomic only within this process; see `DiskFolderStore`.
     """
@@ -167,7 +167,9 @@ class FolderStore:
         return self._files.open(path)
 
     def _remove_empty_folders(self, folder: str) -> None:
-        """Does nothing, because `Files` cannot remove a folder on the condition that it is empty."""
+        """Does nothing, because `Files` cannot remove a folder safely: it has no operation that removes a folder only
+        if it is empty.
+        """
 
     def _path(self, key: str) -> str:
         name = self._prefix + key
@@ -207,7 +209,8 @@ class DiskFolderStore(FolderStore):
         super().__init__(files, location)
 
     def send_range(self, key: str, position: int, size: int, target: File) -> bool:
-        """Copies a range of an object to the start of a file within the kernel, which saves one copy of the bytes.
+        """Copies a byte range of an object to the start of the file `target`. The kernel does the copying, so the bytes
+        need not pass through this process.
 
         Returns False after any failure, because the errno does not say which of the two files failed. The caller should
         then use `get_range`, which reports the cause.

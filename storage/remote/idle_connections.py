@@ -2,8 +2,8 @@
 
 obstore's read timeout runs from the start of a request, also while the body is sent. That timeout would abort every
 large upload on a slow link. So large uploads get a long timeout, and a thread watches the kernel's byte counters to
-detect stalls instead. That needs Linux, and a process whose TCP connections all go to object stores. The thread may
-also close an idle pooled connection, which does no harm.
+detect stalls instead. Watching the counters needs Linux, and a process whose TCP connections all go to object stores.
+The thread may also close an idle pooled connection, which does no harm.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ class IdleConnectionMonitor:
         self._timeouts_s: list[float] = []
         """The timeouts of the running uploads.
 
-        The longest applies to all, because connections cannot be matched to uploads.
+        The longest timeout applies to all connections, because connections cannot be matched to uploads.
         """
         self._thread: threading.Thread | None = None
 
@@ -59,8 +59,9 @@ class IdleConnectionMonitor:
             time.sleep(timeout_s / _CHECKS_PER_TIMEOUT)
 
     def _timeout_s(self) -> float | None:
-        """Returns the longest timeout of the running uploads, or None if there are none, which ends the monitor's
-        thread.
+        """Returns the longest timeout of the running uploads.
+
+        Returns None if no upload is running. The monitor's thread then exits.
         """
         with self._lock:
             if not self._timeouts_s:
@@ -69,7 +70,10 @@ class IdleConnectionMonitor:
 
 
 def _connections() -> Iterator[tuple[socket.socket, tuple[int, bytes]]]:
-    """Yields each TCP connection with its inode and its byte counters, unless those are unknown."""
+    """Yields each TCP connection of this process, as (socket, (inode, byte counters)).
+
+    Connections whose byte counters are unknown are skipped.
+    """
     if sys.platform == "linux":
         for name in os.listdir(_DESCRIPTORS):
             with suppress(OSError):

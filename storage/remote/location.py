@@ -1,4 +1,6 @@
-"""The address of an object store, with the options and credentials for it. It can be pickled and hashed."""
+"""The address of an object store, with the options and credentials for that store. A `StoreLocation` can be pickled and
+hashed.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +28,9 @@ class StoreLocation:
     bucket: str
     """The bucket, the Azure container, or the absolute path of the folder."""
     prefix: str = ""
-    """The text that is put unchanged before every key. A prefix from a URL ends with a slash."""
+    """The prefix of every object key in the store. No separator is added after it. A prefix from a URL ends with a
+    slash.
+    """
     endpoint: str | None = None
     region: str | None = None
     path_style: bool | None = None
@@ -41,7 +45,7 @@ class StoreLocation:
     profile: str | None = None
     credentials_file: str | None = None
     instance_credentials: bool = False
-    """Whether to ask the cloud's metadata service for credentials even though the endpoint is not the cloud's."""
+    """Whether to ask the cloud's metadata service for credentials even though a custom endpoint is configured."""
     account: str | None = None
     """The Azure storage account."""
     access_key_id: str | None = field(default=None, repr=False)

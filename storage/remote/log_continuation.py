@@ -1,4 +1,4 @@
-"""Lets a local log restart at the end of its part in remote storage.
+"""Lets an empty local log continue at the offset where the partition's records in remote storage end.
 
 This module finds and checks the last remote segment, and reads the leader epochs and the producer state at that
 segment's end.
@@ -41,8 +41,11 @@ def last_remote_segment(remote: RemotePartition, offset: int, log_end_offset: in
 
 
 def state_at_end(segment: RemoteSegment, indexes: SegmentIndexes) -> tuple[Lineage, list[ProducerStateEntry]]:
-    """Returns the leader epochs and the producers with which a log continues after this segment. Raises
-    CorruptObjectError."""
+    """Returns the leader epochs and the producer state at the end of a remote segment.
+
+    A local log needs both to continue after that segment. Raises CorruptObjectError if they are damaged, or belong to
+    another log.
+    """
     name = f"{segment_name(segment)}{INDEXES_SUFFIX}"
     try:
         lineage = Lineage(decode_leader_epochs(indexes.leader_epochs), segment.end_offset + 1)
@@ -56,8 +59,10 @@ def state_at_end(segment: RemoteSegment, indexes: SegmentIndexes) -> tuple[Linea
 
 @dataclass(frozen=True, slots=True)
 class FindCopyDamage:
-    """A store job that checks that a remote segment is readable, and has the state that a local log needs to continue
-    after it.
+    """An object store job that looks for damage in a remote segment.
+
+    The segment must be readable. Its leader epochs and producer snapshot must be valid too, because a local log needs
+    them to continue after the segment.
 
     The job returns a description of the problem, or an empty string.
     """

@@ -1,7 +1,7 @@
 """The manifest of a remote segment, `.rsm-manifest`, in the JSON format of Aiven's plug-in.
 
 The `.log` object is the segment cut into chunks of equal size, each of them optionally compressed and then encrypted.
-The manifest has their stored sizes, and the positions of the indexes in the `.indexes` object.
+The manifest has the chunks' stored sizes, and the positions of the indexes in the `.indexes` object.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ class SegmentIdentity(NamedTuple):
 
 class Manifest(NamedTuple):
     size: int
-    """The size of the original segment."""
+    """The size in bytes of the segment file, before compression and encryption."""
     chunk_bytes: int
     chunk_positions: Sequence[int]
     """The position of each chunk in the `.log` object."""
@@ -48,15 +48,21 @@ class Manifest(NamedTuple):
     encryption: Encryption | None
     indexes: Mapping[str, ByteRange]
     identity: SegmentIdentity | None = None
-    """The segment that a decoded manifest was written for. Early versions of Aiven's plug-in omit it."""
+    """Identifies the segment that this manifest describes. It is only set in a decoded manifest, and early versions of
+    Aiven's plug-in omit it.
+    """
 
     @property
     def is_plain(self) -> bool:
-        """Whether the `.log` object equals the segment."""
+        """Whether the segment is stored without compression or encryption, so that the `.log` object equals the segment
+        file.
+        """
         return not self.is_compressed and self.encryption is None
 
     def stored_chunks(self, first: int, end: int) -> list[ByteRange]:
-        """Returns where the chunks from `first` to before `end` are in the `.log` object."""
+        """Returns the byte ranges in the `.log` object of the chunks numbered from `first` up to, but excluding,
+        `end`.
+        """
         bounds = [*self.chunk_positions[first : end + 1]]
         if end >= len(self.chunk_positions):
             bounds.append(self.stored_size)
@@ -94,7 +100,9 @@ def encode_manifest(manifest: Manifest, segment_fields: Mapping[str, object], ch
 
 
 def decode_manifest(data: bytes, key: str) -> Manifest:
-    """Decodes a remote segment's manifest. Raises CorruptObjectError, which names `key`, if it is invalid."""
+    """Decodes a remote segment's manifest. Raises CorruptObjectError if the manifest is invalid. The error's message
+    names the object `key`.
+    """
     try:
         return _decode(json.loads(data))
     except KeyError as error:

@@ -33,20 +33,22 @@ class ObjectStore(Protocol):
     def create(self, key: str, data: Buffer) -> None:
         """Creates a small object only if its key is free, and otherwise raises ObjectExistsError.
 
-        Some S3 servers ignore the condition.
+        Some S3 servers ignore this condition, and overwrite an existing object.
         """
         ...
 
     def get(self, key: str) -> bytes: ...
 
     def get_range(self, key: str, position: int, size: int) -> Buffer:
-        """Returns exactly `size` bytes. Raises CorruptObjectError if the object ends before them."""
+        """Returns exactly `size` bytes of an object, starting at `position`. Raises CorruptObjectError if the object is
+        too short.
+        """
         ...
 
     def get_at_most(self, key: str, position: int, size: int) -> Buffer:
         """Reads up to `size` bytes of an object from `position`.
 
-        If the object ends before `position`, it may raise CorruptObjectError.
+        If the object ends before `position`, this method may raise CorruptObjectError.
         """
         ...
 
@@ -59,5 +61,5 @@ class ObjectStore(Protocol):
         ...
 
     def copy(self, source: str, target: str) -> None:
-        """Copies an object within the store, and replaces the target."""
+        """Copies an object within the store, and overwrites any object at `target`."""
         ...

@@ -1,8 +1,8 @@
-"""The remote segments of all partitions, as the records of `__remote_log_metadata` describe them. Pure.
+"""The remote segments of all partitions, as the records of `__remote_log_metadata` describe them.
 
 After leader changes, segments may overlap. After an unclean election they may also hold different records at the same
 offsets. An offset and a leader epoch together identify a record and all records before it, so a log's leader epochs
-(its *lineage*) tell which segments belong to it.
+(its *lineage*) tell which segments belong to that log.
 
 Counterpart: RemoteLogMetadataCache, RemoteLogManager.isRemoteSegmentWithinLeaderEpochs.
 """
@@ -51,7 +51,9 @@ class Lineage(NamedTuple):
         return self.epochs[max(bisect_right(self.epochs, offset, key=_START_OFFSET) - 1, 0)][0]
 
     def epochs_between(self, start_offset: int, end_offset: int) -> tuple[tuple[int, int], ...]:
-        """Returns the epochs of the offsets from `start_offset` up to but excluding `end_offset`."""
+        """Returns the (leader epoch, start offset) pairs that cover the offsets from `start_offset` up to but excluding
+        `end_offset`.
+        """
         first = max(bisect_right(self.epochs, start_offset, key=_START_OFFSET) - 1, 0)
         later = [(epoch, offset) for epoch, offset in self.epochs[first + 1 :] if offset < end_offset]
         return ((self.epochs[first][0], start_offset), *later)
@@ -63,7 +65,7 @@ class Lineage(NamedTuple):
     def common_end(self, segment: RemoteSegment) -> int:
         """Returns the offset up to which the remote segment has the same records as this log (exclusive).
 
-        If they share no record, that is the segment's start offset.
+        If they share no record, the result is the segment's start offset.
         """
         segment_end = segment.end_offset + 1
         for epoch, start_offset in reversed(segment.leader_epochs):
@@ -77,7 +79,7 @@ class Lineage(NamedTuple):
 
 
 class RemotePartition:
-    """The segments of one partition that are not completely deleted."""
+    """One partition's segments in remote storage, including those that are still being uploaded or deleted."""
 
     __slots__ = (
         "_longest",
@@ -96,17 +98,20 @@ class RemotePartition:
         self.deleting: dict[Uuid, RemoteSegment] = {}
         self.deleting_bytes = 0
         self.finished: list[RemoteSegment] = []
-        """The readable segments, by end offset."""
+        """The remote segments that are completely uploaded, and so can be read. They are sorted by end offset."""
         self.finished_bytes = 0
         self._with_aborts: list[RemoteSegment] = []
-        """The finished segments that may have abort markers, by start offset."""
+        """The completely uploaded segments that may have abort markers, sorted by start offset."""
         self._longest = 0
-        """An upper bound on the offset span of any finished segment, which limits searches."""
+        """An upper bound on the number of offsets in any completely uploaded segment. A search by offset uses it to
+        stop early.
+        """
 
     def apply(self, event: SegmentEvent) -> bool:
         """Applies a segment's metadata event.
 
-        Returns False if it changes nothing: a repeated or late write, or an invalid transition.
+        Returns False if the event changes nothing, because it is a duplicate, arrives too late, or is an invalid state
+        transition.
         """
         known = self.by_id.get(event.id)
         if not isinstance(event, SegmentUpdate):
@@ -159,7 +164,10 @@ class RemotePartition:
             self.deleting_bytes -= segment.size
 
     def ending_from(self, offset: int) -> Iterator[RemoteSegment]:
-        """Yields the finished segments that end at or after the offset. The state must not change meanwhile."""
+        """Yields the completely uploaded segments that end at or after `offset`.
+
+        No event may be applied to this partition during the iteration.
+        """
         finished = self.finished
         for index in range(bisect_left(finished, offset, key=_END_OFFSET), len(finished)):
             yield finished[index]
@@ -174,8 +182,8 @@ class RemotePartition:
         return segments[first : bisect_left(segments, end_offset, key=_FIRST_OFFSET)]
 
     def copies(self, offset: int, lineage: Lineage) -> Iterator[RemoteSegment]:
-        """Yields the finished remote segments that contain a log's record at `offset`. `lineage` has that log's leader
-        epochs.
+        """Yields the completely uploaded remote segments that contain a log's record at `offset`. `lineage` has that
+        log's leader epochs.
 
         A segment qualifies if it has the same leader epoch at `offset` as the log. It may still differ from the log at
         later offsets; `Lineage.common_end` says where.
@@ -189,7 +197,8 @@ class RemotePartition:
 
     def drop_replaced_copies(self, is_damaged: Callable[[RemoteSegment], object]) -> None:
         """Forgets the damaged remote segments that have been replaced by another upload. A segment counts as replaced
-        if other segments contain both its first and its last record."""
+        if other segments contain both the first and the last record of the damaged one.
+        """
         for segment in self.finished.copy():
             lineage = Lineage(segment.leader_epochs, segment.end_offset + 1)
             ends = segment.start_offset, segment.end_offset
@@ -203,9 +212,9 @@ class RemotePartition:
         """Returns the offset up to which remote storage has all of the log's records, starting at `offset`. The search
         stops once it has passed `limit`.
 
-        Only finished segments count, and those whose id is in `skipped` are ignored. A segment must also match the
-        log's leader epochs (`lineage`) from start to end, because a follower could not start after a segment that
-        diverges.
+        Only completely uploaded segments count, and those whose id is in `skipped` are ignored. A segment must also
+        match the log's leader epochs (`lineage`) from start to end, because a follower could not start its log at the
+        end of a segment that diverges.
         """
         for segment in self.ending_from(offset):
             if offset > limit or segment.end_offset - self._longest > offset:
@@ -228,13 +237,16 @@ class RemoteLogState:
         self.partitions: dict[PartitionKey, RemotePartition] = {}
         """The remote segments of each partition that has any."""
         self.deleted_ends: dict[PartitionKey, int] = {}
-        """For each partition, the end offset of the last finished segment that a leader has deleted.
+        """For each partition, the end offset of the last completely uploaded segment that a leader has deleted from
+        remote storage.
 
         The log start offset is at least this high.
         """
 
     def partition(self, topic_id: Uuid, partition: int) -> RemotePartition:
-        """Returns the partition's current state, which the caller must not keep across later events."""
+        """Returns the partition's current state. The result may go out of date when the next event is applied, so do
+        not keep it.
+        """
         return self.partitions.get((topic_id, partition)) or RemotePartition()
 
     def apply(self, event: SegmentEvent) -> bool:

@@ -1,4 +1,4 @@
-"""Works out which part of a tiered log can be read from remote storage. Pure.
+"""Works out which part of a tiered log can be read from remote storage, without doing I/O.
 
 A replica's files say where its log starts and which leader epochs it has, and `__remote_log_metadata` says which
 segments exist. Either source may be incomplete. So missing leader epochs are taken from the remote segments, and the
@@ -22,18 +22,21 @@ class RemotePart(NamedTuple):
     """The log's (leader epoch, start offset) pairs. Epochs that the replica's files lack are filled in from the remote
     segments."""
     start_offset: int
-    """The log start offset, raised over the offsets that are known to be deleted."""
+    """The log start offset, advanced past the offsets that are known to be deleted."""
     readable_from: int
-    """The lowest offset from which the log can be read without a gap: finished remote segments cover all offsets from
-    here up to the local log. If it is above `start_offset`, the offsets in between are missing."""
+    """The lowest offset from which the log can be read without a gap: completely uploaded remote segments cover all
+    offsets from here up to the local log. If this offset is above `start_offset`, the offsets in between are missing.
+    """
     unreferenced: list[RemoteSegment]
-    """The segments with records that are not this log's, usually because an unclean election has discarded them."""
+    """The remote segments whose records are not part of this log, usually because an unclean election has discarded
+    those records.
+    """
 
 
 def inspect_remote_part(
     finished: Sequence[RemoteSegment], lineage: Lineage, start_offset: int, local_start: int, deleted_end: int
 ) -> RemotePart:
-    """Works out a log's leader epochs and readable range from its finished remote segments.
+    """Works out a log's leader epochs and readable range from its completely uploaded remote segments.
 
     `finished` must be sorted by end offset. `lineage` holds the leader epochs that the replica knows, and must not be
     empty. `deleted_end` is the offset up to which a leader has deleted remote segments.
@@ -69,7 +72,8 @@ def _trace_back(
     """Walks backwards through the log's remote segments, from the local start offset to the first gap or to
     `start_offset`.
 
-    Returns the log's leader epochs, completed from those segments, and the lowest offset that the walk reached.
+    Returns the log's leader epochs, with missing epochs filled in from those segments, and the lowest offset that the
+    walk reached.
     """
     longest = max((each.end_offset - each.start_offset for each in finished), default=0)
     backwards = list(reversed(lineage.epochs_between(local_start, lineage.end_offset + 1)))

@@ -23,7 +23,9 @@ CUSTOM_METADATA_FIELDS: Final = ("REMOTE_SIZE", "OBJECT_PREFIX", "OBJECT_KEY")
 
 
 class SegmentIndexes(NamedTuple):
-    """The contents of the files beside a segment, in the order of `manifest.INDEX_NAMES`."""
+    """The contents of a segment's index files, producer snapshot and leader epochs, in the order of
+    `manifest.INDEX_NAMES`.
+    """
 
     offset: bytes
     timestamp: bytes
@@ -39,12 +41,17 @@ class KeyPair(NamedTuple):
 
 
 class SegmentFormat(NamedTuple):
-    """The options for new segments. Reading follows each segment's manifest instead."""
+    """The options with which segments are uploaded to remote storage.
+
+    Reading does not use these options, because each segment's manifest says how that segment was stored.
+    """
 
     chunk_bytes: int = 4 << 20
     compresses: bool = False
     skips_compressed_segments: bool = False
-    """Whether a segment stays uncompressed if the producer compressed its first batch."""
+    """Whether to upload a segment without compression if the segment's first batch is already compressed by its
+    producer.
+    """
     key_pair: KeyPair | None = None
     """The RSA key pair with which new segments are encrypted, or None for no encryption."""
 
@@ -64,7 +71,7 @@ def segment_keys(segment: RemoteSegment) -> tuple[str, ...]:
 
 
 def manifest_fields(segment: RemoteSegment) -> dict[str, object]:
-    """Returns the copy of the segment's metadata that a manifest carries."""
+    """Returns a remote segment's metadata as the JSON fields that are stored in the segment's manifest."""
     partition = {"topic": segment.topic, "partition": segment.partition}
     return {
         "remoteLogSegmentId": {

@@ -1,4 +1,6 @@
-"""The jobs that write and read the objects of remote segments. They run in the node's I/O process."""
+"""The jobs that write and read the objects of remote segments. They run in the node's child process for object store
+I/O.
+"""
 
 from __future__ import annotations
 
@@ -45,8 +47,8 @@ if TYPE_CHECKING:
 INDEX_ENTRIES_MAX: Final = 4096
 """The maximum number of entries cached for one remote index. A larger index is thinned out evenly.
 
-This lets the default cache hold the indexes of about a thousand full segments instead of sixteen. The cost is that a
-search scans up to 256 KB, within a block that the read needs anyway.
+Thinning lets the default cache hold the indexes of about a thousand full segments instead of sixteen. The cost is that
+a search scans up to 256 KB, within a block that the read needs anyway.
 """
 
 Index: TypeAlias = OffsetIndex | TimeIndex | transaction_index.TransactionIndex
@@ -54,7 +56,7 @@ Index: TypeAlias = OffsetIndex | TimeIndex | transaction_index.TransactionIndex
 _OFFSET_BYTES: Final = 8
 _MAGIC_POSITION: Final = 16
 _CODEC_POSITIONS: Final = {0: 17, 1: 17, 2: 22}
-"""The byte of a batch that has its codec, by magic."""
+"""The position of the byte that holds the compression codec within a batch, for each magic value (message format)."""
 _CODEC_MASK: Final = 7
 # Each step makes a copy of the chunk. One chunk at a time in each direction bounds the memory of the process.
 _ENCODING_LOCK: Final = threading.Lock()
@@ -63,8 +65,8 @@ _DECODING_LOCK: Final = threading.Lock()
 
 @dataclass(frozen=True, slots=True)
 class CopySegment:
-    """A store job that uploads the first `size` bytes of a segment file, its indexes and its manifest. The job returns
-    the total size of these three objects.
+    """A store job that uploads the first `size` bytes of a segment file, followed by the segment's indexes and
+    manifest. The job returns the total size of these three objects.
     """
 
     name: str
@@ -74,7 +76,7 @@ class CopySegment:
     format: SegmentFormat
     max_bytes_per_second: int
     content: bytes | None = None
-    """The segment's bytes, if the job is given no file."""
+    """The segment's bytes to upload, or None if the job reads them from a file."""
 
     def run(self, store: ObjectStore, files: Sequence[File]) -> int:
         file, options = files[0] if self.content is None else BytesReader(self.content), self.format
@@ -104,7 +106,11 @@ class CopySegment:
     def _transformed_parts(
         self, file: PositionalReader, compresses: bool, cipher: SegmentCipher | None, positions: list[int]
     ) -> Iterator[Buffer]:
-        """Yields the stored chunks in small parts, and appends the position of each chunk to `positions`."""
+        """Cuts the segment into chunks, compresses and encrypts them as requested, and yields the result in small
+        parts.
+
+        The position of each chunk in the uploaded object is appended to `positions`.
+        """
         position, chunk_bytes = 0, self.format.chunk_bytes
         for start in range(0, self.size, chunk_bytes):
             with _ENCODING_LOCK:
@@ -155,8 +161,8 @@ def _indexes_size(manifest: Manifest) -> int:
 
 @dataclass(frozen=True, slots=True)
 class VerifySegment:
-    """A store job that checks a remote segment without downloading its records. Its objects must exist, be readable,
-    and belong to this segment.
+    """A store job that checks a remote segment without downloading its records. The segment's objects must exist, be
+    readable, and belong to this segment.
     """
 
     segment: RemoteSegment
@@ -180,16 +186,20 @@ class LoadedIndex(NamedTuple):
     manifest: Manifest
     entries: Index
     size: int
-    """The size of the index's file."""
+    """The size of the index in bytes. If the index was thinned out, this is roughly the size of the remaining
+    entries.
+    """
     damage: str | None = None
-    """Why the offset or time index is unusable, or None. If it is unusable, `entries` is empty, so lookups are slow but
-    still correct.
+    """Why the offset or time index is unusable, or None. If the index is unusable, `entries` is empty, so lookups are
+    slow but still correct.
     """
 
 
 @dataclass(frozen=True, slots=True)
 class LoadIndex:
-    """Reads the manifest and decodes one index: `offset`, `timestamp` or `transaction`."""
+    """A store job that reads a remote segment's manifest, and decodes one of the segment's indexes: `offset`,
+    `timestamp` or `transaction`.
+    """
 
     segment: RemoteSegment
     index_name: str
@@ -242,8 +252,10 @@ def _decrypt_index(data: Buffer, manifest: Manifest, key_pairs: tuple[KeyPair, .
 
 @dataclass(frozen=True, slots=True)
 class DownloadRange:
-    """A store job that downloads a byte range of a remote segment, and writes it to the start of the job's file,
-    decrypted and decompressed.
+    """A store job that downloads a byte range of a remote segment.
+
+    The job decrypts and decompresses the bytes, and writes them to the start of the local file that the caller passes
+    in.
     """
 
     name: str
@@ -307,7 +319,7 @@ def _decompress(frame: Buffer, size: int, key: str) -> bytes:
 class CheckStore:
     """A store job that writes, reads and deletes a small object, and tests the encryption keys.
 
-    It raises StoreError on failure. A failed deletion only returns an error message, because copies and reads work
+    It raises StoreError on failure. A failed deletion only returns an error message, because uploads and reads work
     without deletions.
     """
 

@@ -56,15 +56,17 @@ class RemoteSegment(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     max_timestamp_ms: int
     broker_id: int
     event_timestamp_ms: int
-    """When the segment entered its state."""
+    """When the segment entered its current state, such as COPY_FINISHED."""
     size: int
     leader_epochs: tuple[tuple[int, int], ...]
-    """The epochs of its records in ascending order, each with its first offset in this segment."""
+    """The leader epochs of the segment's records in ascending order, each with its first offset in this segment."""
     is_txn_index_empty: bool = False
     custom_metadata: bytes | None = None
     state: SegmentState = SegmentState.COPY_STARTED
     was_finished: bool = False
-    """Whether the copy ever reached COPY_FINISHED. Otherwise writes to its objects may still be in progress."""
+    """Whether the segment's upload ever reached COPY_FINISHED. If not, writes to the segment's objects may still be in
+    progress.
+    """
 
     @property
     def last_epoch(self) -> int:

@@ -1,4 +1,6 @@
-"""Limits the bytes per second of all segment uploads of a node's I/O process, also within a segment."""
+"""Limits the combined rate of a node's segment uploads. The limit also applies during the upload of a single
+segment.
+"""
 
 from __future__ import annotations
 
@@ -14,13 +16,16 @@ from storage.remote.object_store import ObjectStore
 
 _RECHECK_S: Final = 0.5
 _PART_S: Final = 1.0
-"""The target duration of one paced piece of an upload. Larger parts are split to fit the rate limit."""
+"""The target duration, in seconds, of one piece of a rate-limited upload.
+
+A part that would take longer at the current rate limit is split into such pieces.
+"""
 
 
 class UploadPacer:
     def __init__(self) -> None:
         self.is_enabled = False
-        """Whether uploads sleep to obey the rate limit. This is set only in the I/O process.
+        """Whether uploads sleep to obey the rate limit. This is set only in the child process for object store I/O.
 
         In a simulation a job runs in one step, so the node limits the rate by pausing between segments instead.
         """
@@ -39,7 +44,9 @@ class UploadPacer:
             yield part[position:] if position else part
 
     def _wait(self, size: int) -> None:
-        """Sleeps as long as `size` bytes take at the current rate limit. Concurrent uploads wait one after another."""
+        """Sleeps as long as uploading `size` bytes takes at the current rate limit. Concurrent uploads wait one after
+        another.
+        """
         with self._lock:
             left = float(size)
             while (wait_s := min(left / (rate := self.bytes_per_second), _RECHECK_S)) > 1e-4:
