@@ -1,9 +1,9 @@
 """Automatic topic creation: for topics that clients ask about, and for the internal topics of coordinators and streams
 groups.
 
-One request goes to the controller, however many clients ask. Their responses wait for the topic, because creation takes
-milliseconds while a client's retry takes up to a second. Internal topics always get the settings that their
-coordinators rely on, and topics declared in the cluster file get the declared settings.
+One request goes to the controller, however many clients ask. The responses to these clients wait until the topic
+exists, because creation takes milliseconds while a client's retry takes up to a second. Internal topics always get the
+settings that their coordinators rely on, and topics declared in the cluster file get the declared settings.
 
 Counterpart: AutoTopicCreationManager, which does not wait.
 """
@@ -36,7 +36,8 @@ BROKER_DEFAULT: Final = -1
 FAILURES_MAX: Final = 10_000
 WARNING_INTERVAL_S: Final = 300.0
 WAIT_MAX_S: Final = 1.0
-"""How long a response waits for a topic. Later responses on the same connection wait too."""
+"""The longest time that the response to a client waits for a topic to be auto-created. Later responses on the same
+connection wait too."""
 
 _IS_THERE: Final = frozenset({ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS})
 
@@ -118,7 +119,8 @@ class AutoTopics:
         clock: Clock,
         cluster_file: ClusterFileState | None = None,
     ) -> None:
-        """Creates topics through `controller`. `config` returns the node's current configuration."""
+        """`controller` is the channel over which CreateTopics requests are sent. `config` returns the node's current
+        configuration."""
         self._config = config
         self._controller = controller
         self._clock = clock
@@ -126,12 +128,13 @@ class AutoTopics:
         self._log_throttle = LogThrottle(WARNING_INTERVAL_S)
         self._in_flight: set[str] = set()
         self._made: dict[str, float] = {}
-        """When the controller confirmed the creation of each topic. This broker's metadata may lag behind."""
+        """The time at which the controller confirmed each recently created topic, by name. Such a topic may not be in
+        this broker's metadata yet."""
         self._failures: dict[str, tuple[float, str]] = {}
         """For each topic whose creation failed: the time from which it may be retried, and the reason for the
         failure."""
         self._internal_failures: dict[str, str] = {}
-        """Why the last attempt to create an internal topic failed."""
+        """The reason why the last attempt to create each internal topic failed, by topic name."""
         self._registered_brokers: int | None = None
         self._topics: TopicsImage | None = None
         """The topics that this broker currently serves."""
@@ -141,8 +144,8 @@ class AutoTopics:
     def create(self, names: Iterable[str], origin: Origin | None = None) -> None:
         """Asks the controller to create topics, skipping any whose creation is in flight. The names must be valid.
 
-        `origin` is the client whose quota is charged. Without it the broker itself is the sender, and needs the Create
-        permission.
+        `origin` is the client whose quota is charged. If `origin` is None, the broker sends the request in its own
+        name, and needs the Create permission.
         """
         config = self._config()
         self._begin([topic_to_create(name, config, self._registered_brokers) for name in dict.fromkeys(names)], origin)
@@ -178,7 +181,8 @@ class AutoTopics:
         task.add_done_callback(self._tasks.discard)
 
     def list_failures(self, names: Iterable[str]) -> dict[str, str]:
-        """Returns the reason of the last failure of `create_as_given`, for each named topic that has one."""
+        """Returns why `create_as_given` last failed to create each topic in `names`, by topic name. Topics without a
+        failure are left out."""
         return {name: self._failures[name][1] for name in names if name in self._failures}
 
     def serves(self, name: str) -> bool:
@@ -196,7 +200,8 @@ class AutoTopics:
         """Waits until this broker serves the topics `names`, for at most `WAIT_MAX_S`.
 
         By default, it waits only for the topics whose creation this broker has requested. With `is_known_elsewhere`, it
-        waits for all of them. Set that if the client has learned of the topics from a broker with newer metadata.
+        waits for all topics in `names`. Set that flag if the client has learned of the topics from a broker with newer
+        metadata.
         """
         until_s = self._clock.monotonic() + WAIT_MAX_S
         while (left_s := until_s - self._clock.monotonic()) > 0:
@@ -207,7 +212,8 @@ class AutoTopics:
             await self._notifier.wait(left_s)
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
-        """Records the existing topics. This publisher is installed after the ones that make new topics usable."""
+        """Notes which topics exist. This metadata publisher runs after the publishers that make new topics usable, so
+        the broker can already serve every topic that is noted here."""
         self._topics = image.topics
         self._registered_brokers = len(image.cluster.brokers)
         self._notifier.notify()

@@ -5,9 +5,9 @@ order. Otherwise it goes to the known quorum leader. During an election, request
 again, as in Kafka, although its first attempt may have succeeded. When the leader changes, the channel stops waiting
 for responses from the old one.
 
-Client requests go in an envelope with the client's principal. The broker's own requests need none, because the
-connection identifies it. Counterpart: NodeToControllerChannelManager, RaftControllerNodeProvider, ForwardingManager
-(KIP-590).
+Client requests go in an envelope with the client's principal. The broker's own requests need no envelope, because the
+connection identifies the broker. Counterpart: NodeToControllerChannelManager, RaftControllerNodeProvider,
+ForwardingManager (KIP-590).
 """
 
 from __future__ import annotations
@@ -75,15 +75,16 @@ class ControllerChannel(Protocol):
         """Sends a request to the active controller. Pass `version` if the response depends on the request's version.
         None means the newest version.
 
-        The future fails with REQUEST_TIMED_OUT if no active controller was found in time, or if it did not answer. In
-        the latter case the request may still succeed.
+        The future fails with REQUEST_TIMED_OUT if no active controller was found in time, or if the controller did not
+        answer. In the latter case the request may still succeed.
         """
         ...
 
 
 class ForwardingChannel(ControllerChannel, Protocol):
     def forward(self, request: Message, version: int, origin: Origin) -> asyncio.Future[Message]:
-        """Sends a client's request to the active controller. The response is in the same version."""
+        """Forwards a client's request to the active controller. The response has the same API version as the
+        request."""
         ...
 
 

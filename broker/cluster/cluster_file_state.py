@@ -1,4 +1,5 @@
-"""What a broker knows of its cluster file. `broker/process/cluster_file.py` keeps it up to date."""
+"""What a broker knows about the cluster file, in which the operator declares topics and settings.
+`broker/process/cluster_file.py` keeps this state up to date."""
 
 from __future__ import annotations
 
@@ -22,18 +23,19 @@ class ClusterFileState:
         self.topics: Mapping[str, CreateTopicsRequest.CreatableTopic] = {}
         """The topics that the cluster file declares, as CreateTopics entries by name."""
         self.unknown_topics: set[str] = set()
-        """The topics that must not be auto-created because the cluster file is invalid, and may declare settings for
-        them.
+        """The topics that must not be auto-created for now. The cluster file may declare settings for them, but the
+        file is invalid, so these settings are unknown.
         """
         self.defers_auto_creation = False
         """Whether the auto-creation of topics is suspended.
 
-        It is suspended until the topics that the cluster file declares are known. It is also suspended while the file
-        is being applied to an empty cluster, because the file's defaults must be set before any topic is created.
+        It is suspended until this broker knows which topics the cluster file declares. It is also suspended while the
+        file is being applied to an empty cluster, because the file's defaults must be set before any topic is created.
         """
 
     def status(self) -> ApplyStatus | None:
-        """Returns the status of applying the cluster file; None if this broker applies no file."""
+        """Returns this broker's progress in applying the cluster file, which declares topics and settings. Returns None
+        if this broker has no such file."""
         return self._status and replace(self._status, age_ms=round((self._clock.monotonic() - self._since_s) * 1000))
 
     def update(self, status: ApplyStatus) -> None:

@@ -1,8 +1,9 @@
-"""Tells the controller which log directory a replica is in, whenever the metadata names a different one (KIP-858).
+"""Tells the controller which log directory a replica is in, whenever the metadata has the wrong directory (KIP-858).
 
-The controller needs this to elect other leaders when a directory fails. Reports are batched briefly, and rejected or
-lost ones are resent. A node with one directory never reports, because the controller already knows it. Below
-metadata.version 3.7-IV2 directories are not tracked, so reports wait for an upgrade.
+The controller needs this to elect other leaders when a directory fails. Reports are collected for a short time and sent
+together. Rejected or lost reports are resent. A node with only one directory never reports, because the controller
+already knows that directory. Below metadata.version 3.7-IV2 directories are not tracked, so reports wait for an
+upgrade.
 
 Counterpart: AssignmentsManager.
 """
@@ -28,7 +29,7 @@ logger = logging.getLogger(__name__)
 GATHER_S: Final = 0.5
 RETRY_S: Final = 5.0
 ASSIGNMENTS_MAX: Final = 2250
-"""How many assignments one request has at most, as in Kafka."""
+"""The maximum number of replicas in one AssignReplicasToDirs request, as in Kafka."""
 
 
 class DirectoryAssignments:
@@ -58,7 +59,8 @@ class DirectoryAssignments:
     async def finish(self) -> None:
         """Sends all pending directory assignments to the controller now, at shutdown.
 
-        They cannot wait for the next start, because the directory may be missing by then.
+        The assignments cannot wait for the broker's next start, because a replica's log directory may be missing by
+        then.
         """
         self.close()
         while self._is_supported and self._pending and await self._send(self._next_batch()):

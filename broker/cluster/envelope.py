@@ -28,7 +28,7 @@ PRINCIPAL_VERSION: Final = 0
 
 
 class ForwardedRequest(NamedTuple):
-    """The contents of an envelope."""
+    """A client's request that a broker has forwarded to the controller, as decoded from the Envelope request."""
 
     request: Message
     version: int
@@ -54,8 +54,8 @@ def wrap(request: Message, version: int, origin: Origin) -> EnvelopeRequest:
 
 
 def unwrap(envelope: EnvelopeRequest, listener_name: str) -> Generator[None, None, ForwardedRequest]:
-    """Decodes the request in an envelope, yielding to allow time slicing. Raises DecodeError, or ApiError if the
-    request's API or version is not supported.
+    """Decodes the request in an envelope. This is a generator that yields wherever the caller may pause it. Raises
+    DecodeError, or ApiError if the request's API or version is not supported.
     """
     data = envelope.request_data
     if len(data) < 4:
@@ -89,8 +89,8 @@ def response_data(response: Message, forwarded: ForwardedRequest) -> Generator[N
 
 
 def read_response(envelope: EnvelopeResponse, request: Message, version: int) -> Generator[None, None, Message]:
-    """Decodes the response in an envelope, yielding to allow time slicing. Raises ApiError if the envelope itself has
-    an error.
+    """Decodes the response in an envelope. This is a generator that yields wherever the caller may pause it. Raises
+    ApiError if the envelope itself has an error.
     """
     if envelope.error_code:
         raise ApiError(ErrorCode(envelope.error_code))

@@ -28,7 +28,8 @@ class InitialTopics:
         self._task: asyncio.Task[None] | None = None
 
     async def create(self) -> None:
-        """Makes a first attempt to create the topics. Those that need more brokers are retried in the background."""
+        """Makes a first attempt to create the topics of KAFKA_CREATE_TOPICS. Topics that need more brokers are retried
+        in the background."""
         await self._attempt()
         if self._left:
             logger.warning(

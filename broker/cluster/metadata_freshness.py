@@ -1,9 +1,10 @@
-"""Checks that this node's metadata is up to date. A node in a network partition cannot tell by itself, since it never
-hears of a new leader.
+"""Checks that this node's metadata is up to date. A node in a network partition cannot tell from its own state, because
+it never hears that a new leader was elected.
 
 The check makes the active controller commit a record, by requesting a block of producer ids that is never used. Once
-that record has arrived on this node, all earlier records have arrived too. A deposed controller commits nothing, and a
-replaced broker is rejected. The request needs no ACL beyond those that nodes have anyway. Concurrent callers share one
+that record has arrived on this node, all earlier records have arrived too. The check fails if the controller has lost
+its leadership, because it then commits nothing. It also fails if this broker has been replaced, because the controller
+then rejects the request. The request needs no ACL beyond those that nodes have anyway. Concurrent callers share one
 request, and requests are rate-limited. Apache Kafka has no counterpart: its brokers trust their metadata.
 """
 
@@ -25,8 +26,8 @@ PAUSE_S: Final = 0.02
 
 
 class MetadataFreshnessCheck:
-    """Checks that this node's metadata is up to date. It is a metadata publisher, and must be installed after all
-    publishers that act on the metadata.
+    """Checks that this node's metadata is up to date. This class is a metadata publisher, and must be installed after
+    all publishers that act on the metadata.
     """
 
     def __init__(self, new_block: Callable[[], Awaitable[range]], clock: Clock) -> None:
@@ -57,8 +58,8 @@ class MetadataFreshnessCheck:
     async def is_known_now(self) -> bool:
         """Whether this node can confirm that it has all metadata that was committed before this call.
 
-        `is_known` reuses a check that is already running, and that check may be a second old. This method waits for the
-        running check to end, and then uses a newer one.
+        In contrast, `is_known` reuses a check that is already running, which may have begun a second ago. This method
+        waits for the running check to end, and then uses a newer one.
         """
         if self._asking is not None and not self._asking.done() and not await self.is_known():
             return False

@@ -1,9 +1,9 @@
-"""Finds the listeners of other brokers that this one cannot connect to.
+"""Probes the listeners of other brokers, to find those that this broker cannot connect to.
 
-A probe opens a new connection, because firewalls often keep old ones, and closes it without sending anything. No login
-is attempted. The peer's kernel accepts the connection, so the probe succeeds even if the peer's process is too busy to
-respond. Only brokers that ignore such connections are probed (`broker/network/server/probe_filter.py`): never Apache
-Kafka's, nor those of older releases.
+A probe opens a new connection and closes it without sending anything. An existing connection would prove nothing,
+because a new firewall rule often leaves existing connections open. No login is attempted. The peer's kernel accepts the
+connection, so the probe succeeds even if the peer's process is too busy to respond. Only brokers that ignore such
+connections are probed (`broker/network/server/probe_filter.py`): never Apache Kafka's, nor those of older releases.
 """
 
 from __future__ import annotations
@@ -32,14 +32,16 @@ from raft.voters import VoterSet
 INTERVAL_S: Final = 2.5
 TIMEOUT_S: Final = 2.5
 UNROUTED_INTERVAL_S: Final = 30.0
-"""The time between probes of a client listener that has never been reached."""
+"""The time between connection attempts (probes) to another broker's client listener, if no attempt has ever
+succeeded."""
 RECENT_FAILURE_S: Final = 15.0
 """How long after a failed probe this broker still reports the listener as having failed recently.
 
-The time is long enough for all brokers to probe again and report their results, once a fault is fixed.
+After a fault is fixed, this leaves all brokers enough time to probe again and report their results.
 """
 PEERS_MAX: Final = 4
-"""The maximum number of machines that a broker probes, so that the cost does not grow with the cluster."""
+"""The maximum number of machines whose listeners a broker tests with connection attempts. The limit keeps the cost from
+growing with the cluster."""
 
 
 class Target(NamedTuple):
@@ -78,9 +80,9 @@ def find_targets(cluster: ClusterImage, voters: VoterSet, config: NodeConfig) ->
 def choose_peers(node: int, machines: Mapping[int, Machine]) -> list[int]:
     """Returns the ids of the brokers that the broker `node` probes.
 
-    The machines form a ring, and each machine probes all brokers on the next `PEERS_MAX` machines. If a machine has
-    several brokers, they divide that work. Brokers on the same machine do not probe each other, because no firewall
-    lies between them.
+    The machines form a ring, and each machine probes all brokers on the next `PEERS_MAX` machines. If the probing
+    machine has several brokers, they divide that work. Brokers on the same machine do not probe each other, because no
+    firewall lies between them.
     """
     groups = list(group_by_machine(machines).values())
     position, own = next((position, each) for position, each in enumerate(groups) if node in each)
@@ -127,7 +129,8 @@ class PeerProbes:
         """
 
     def update(self, cluster: ClusterImage, targets: list[Target]) -> None:
-        """Sets the listeners to probe. Failures of a broker that has since been fenced or restarted are forgotten."""
+        """Sets the listeners to probe. Earlier failed probes of a broker are forgotten if that broker has since been
+        fenced or restarted."""
         for target, state in list(self._states.items()):
             if target not in targets or state.broker_epoch != cluster.broker_epoch(target.node):
                 self._states.pop(target).cancel()
@@ -180,8 +183,8 @@ class PeerProbes:
             yield ListenerHealth(node, name, role, host, port, failing_ms, target in self._reached, is_recent)
 
     def find_closed_peers(self) -> set[int]:
-        """Returns the brokers that consumers may be unable to connect to, judging only by this broker's latest
-        probes."""
+        """Returns the ids of the brokers that consumers may be unable to connect to. This is judged only by this
+        broker's latest attempts to connect to their listeners."""
         listeners = tuple(self.describe(0.0))
         lost_by_all = find_listeners_lost_by_all([HealthReport(listeners=listeners)])
         return {

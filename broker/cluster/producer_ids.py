@@ -1,7 +1,7 @@
 """Producer ids for idempotent producers, taken from blocks that the controller allocates so that no id is issued twice.
 
-The next block is requested when there is none or the current one is 90 % used. A block is committed to the metadata log
-before it arrives here. Its unused ids are lost at shutdown, which is harmless.
+A new block is requested when the broker has no block, or has used 90 % of its current one. A block is committed to the
+metadata log before it arrives here. Its unused ids are lost at shutdown, which is harmless.
 
 Counterpart: RPCProducerIdManager (KIP-730).
 """
@@ -25,7 +25,8 @@ PREFETCH_FRACTION: Final = 0.9
 RETRY_BACKOFF_S: Final = 0.05
 RETRY_BACKOFF_MAX_S: Final = 0.5
 WAIT_S: Final = 1.0
-"""How long a client waits for a block before it is told to retry."""
+"""How long a client's request waits for the controller to allocate a block of producer ids. After that, the client is
+told to retry."""
 
 
 class ProducerIds:
@@ -41,7 +42,8 @@ class ProducerIds:
         self._prefetch_at = 0
         self._following: range | None = None
         self._last_known = -1
-        """The highest id ever allocated to this process. A later block must lie above it."""
+        """The highest producer id that the controller has allocated to this process. Every later block of ids must
+        begin above this id."""
         self._request: asyncio.Task[None] | None = None
         self._retry = RetryBackoff(
             logger, "asking the controller for producer ids", first_s=RETRY_BACKOFF_S, longest_s=RETRY_BACKOFF_MAX_S
@@ -49,7 +51,7 @@ class ProducerIds:
         self._retry_at_s = 0.0
 
     def take(self) -> int | None:
-        """Returns the next id, or None while there is none."""
+        """Returns the next unused producer id, or None if the broker has to wait for a new block of ids."""
         if self._next == self._end:
             if self._following is None:
                 self._request_block()
@@ -62,7 +64,8 @@ class ProducerIds:
         return producer_id
 
     async def wait(self) -> int:
-        """Returns the next id. Raises COORDINATOR_LOAD_IN_PROGRESS, which clients retry, if no block comes in time."""
+        """Returns the next unused producer id, and waits for a new block of ids if necessary. If the controller
+        allocates no block in time, it raises COORDINATOR_LOAD_IN_PROGRESS, which makes clients retry."""
         while True:
             await self.wait_for_any()
             producer_id = self.take()
@@ -75,7 +78,8 @@ class ProducerIds:
         return self._next < self._end or self._following is not None
 
     async def wait_for_any(self) -> None:
-        """Waits until a producer id is available. Raises COORDINATOR_LOAD_IN_PROGRESS if no block comes in time."""
+        """Waits until a producer id is available. Raises COORDINATOR_LOAD_IN_PROGRESS if the controller allocates no
+        block of ids in time."""
         deadline = self._clock.monotonic() + WAIT_S
         while not self.has_any:
             self._request_block()
@@ -98,7 +102,8 @@ class ProducerIds:
             self._request.add_done_callback(self._on_block_response)
 
     async def new_block(self) -> range:
-        """Allocates a separate block of ids, which `take` does not use. Raises ApiError."""
+        """Asks the controller for a block of producer ids for the caller's own use. `take` never hands out ids from
+        that block. Raises ApiError."""
         request = AllocateProducerIdsRequest(broker_id=self._broker_id, broker_epoch=self._broker_epoch())
         response = await self._controller.send(request)
         assert isinstance(response, AllocateProducerIdsResponse)

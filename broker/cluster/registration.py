@@ -7,8 +7,9 @@
     SHUTTING_DOWN    nothing more is sent
 
 State is reported in heartbeats, one at a time: immediately after an event (registered, caught up, ready, a directory
-failed or filled up, shutdown), else every `broker.heartbeat.interval.ms`. Startup has no fixed delays.
-A report that cannot be built, encoded or decoded is left out, and never stops a heartbeat.
+failed or filled up, shutdown), else every `broker.heartbeat.interval.ms`. Startup has no fixed delays. A heartbeat may
+carry reports on the broker's logs and health. A report that cannot be built, encoded or decoded is left out, and the
+heartbeat goes ahead without it.
 
 Counterpart: BrokerLifecycleManager, ControllerRegistrationManager (KIP-631, KIP-858, KIP-919).
 """
@@ -119,15 +120,16 @@ class BrokerLifecycle:
         self._stored_registration = stored_registration
         self._health_report = health_report
         self.impairment: Impairment | None = None
-        """The broker that the controller has declared impaired (by a hung disk or a blocked port) in its last heartbeat
-        response, or None. It may be this broker or another one."""
+        """The impairment (a hung disk or a blocked port) that the controller's last heartbeat response reported, or
+        None. The impaired broker may be this one or another one."""
         self._intact_logs: IntactLogs | None = None
         self._reported_full: Set[Uuid] = frozenset()
         self._state = BrokerState.NOT_RUNNING
         self._epoch = NO_EPOCH
         self._is_registered = False
         self.is_unsupported = False
-        """Whether the controller refused this broker because of features that it does not support."""
+        """Whether the controller has rejected the registration because this broker does not support some of the
+        cluster's features."""
         self._is_ready = False
         self._reports_cordoned = False
         self._failed_shutdown_heartbeats = 0
@@ -154,7 +156,8 @@ class BrokerLifecycle:
         return self._epoch
 
     def forget_clean_shutdown(self) -> None:
-        """Makes the broker register as after a crash, because a log has lost records while it was stopped."""
+        """Makes the broker report an unclean shutdown when it registers. Called if a log has lost records while the
+        broker was stopped."""
         self._identity = self._identity._replace(previous_epoch=NO_EPOCH)
 
     def start(self, intact_logs: IntactLogs | None = None) -> None:
@@ -163,8 +166,8 @@ class BrokerLifecycle:
         self._task = asyncio.get_running_loop().create_task(self._run())
 
     async def wait_until_caught_up(self) -> None:
-        """Waits until this node has the metadata as of its registration. Raises RegistrationError if it could not
-        register."""
+        """Waits until this node has replayed the metadata log up to the broker's own registration record. Raises
+        RegistrationError if the broker could not register."""
         await asyncio.shield(self._caught_up)
 
     async def wait_until_unfenced(self) -> None:
@@ -174,7 +177,7 @@ class BrokerLifecycle:
         await asyncio.shield(self._unfenced)
 
     def register_again(self) -> None:
-        """Registers the broker again, because its registration in the log is out of date."""
+        """Makes the broker register again. Called when its registration in the metadata log is out of date."""
         self._is_registered = False
         self._wake.set()
 
@@ -190,8 +193,8 @@ class BrokerLifecycle:
             self._wake.set()
 
     def on_leader_change(self, leader_id: int | None, epoch: int) -> None:
-        """Sends the next heartbeat immediately, so that the new controller hears from this broker before its session
-        expires."""
+        """Sends the next heartbeat immediately, so that the new controller hears from this broker before the broker's
+        session expires."""
         if leader_id is not None:
             self._wake.set()
 
@@ -201,7 +204,8 @@ class BrokerLifecycle:
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
         """Watches the metadata for this broker's own registration, which shows that the broker has caught up.
 
-        Install this publisher after all publishers that must have processed the metadata by then.
+        The broker counts as caught up as soon as this method sees the registration. So install this publisher after all
+        publishers that have to process the metadata first.
         """
         self._reports_cordoned = (
             self._cordoned_directories is not None and image.features.metadata_version.is_cordoned_log_dirs_supported
@@ -286,8 +290,8 @@ class BrokerLifecycle:
     def _on_registration_lost(self) -> None:
         """Handles STALE_BROKER_EPOCH, which means that this broker was unregistered or replaced by another process.
 
-        If the broker is in controlled shutdown, it stops, because it has nothing left to hand over. If it is starting,
-        it registers again, because its first registration may have gone to another quorum (raft/second_quorum.py).
+        A broker in controlled shutdown then stops, because it has nothing left to hand over. A starting broker
+        registers again, because its first registration may have gone to another quorum (raft/second_quorum.py).
         """
         if self._state is BrokerState.STARTING:
             self._is_registered = False
@@ -321,7 +325,7 @@ class BrokerLifecycle:
             pass
 
     async def _communicate(self) -> float:
-        """Sends one request to the controller. Returns the delay before the next."""
+        """Sends one request to the controller. Returns the seconds to wait before the next request."""
         if not self._is_registered:
             await self._register()
             return 0.0
@@ -434,8 +438,8 @@ class BrokerLifecycle:
 class ReplacementCheck:
     """A metadata publisher that stops a running broker once another machine has registered with the same broker id.
 
-    That can happen during a long network partition. This publisher runs before the others, which would otherwise treat
-    the replacement's partitions and roles as this node's.
+    That can happen during a long network partition. This publisher runs first. Otherwise the other publishers would
+    treat the new machine's partitions and roles as this node's.
     """
 
     def __init__(self, identity: BrokerIdentity) -> None:
@@ -466,7 +470,7 @@ class ControllerIdentity(NamedTuple):
 
 
 class ControllerRegistrar:
-    """A publisher that keeps this controller's registration in the log up to date."""
+    """A metadata publisher that keeps this controller's registration in the metadata log up to date."""
 
     def __init__(self, identity: ControllerIdentity, channel: ControllerChannel, retry_s: float) -> None:
         self._identity = identity

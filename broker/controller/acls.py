@@ -30,7 +30,8 @@ _OPERATIONS: Final = frozenset(Operation) - {Operation.ANY}
 _PERMISSIONS: Final = frozenset({Permission.DENY, Permission.ALLOW})
 
 WIDE_MAX: Final = 20
-"""The maximum number of filters per request that need a scan of all ACLs."""
+"""The maximum number of filters in a DeleteAcls request that name neither a resource nor a user. Each such filter needs
+a scan of all ACLs."""
 
 
 def create_acls(

@@ -102,7 +102,8 @@ def _alter(
 
 
 def _proposed_isr(data: AlterPartitionRequest.PartitionData) -> list[tuple[int, int]]:
-    """Returns (broker, broker epoch) of each replica. Requests before version 3 have no epochs."""
+    """Returns (broker id, broker epoch) for each replica of the ISR that the leader proposes. Requests before version 3
+    have no epochs."""
     if data.new_isr_with_epochs:
         return [(state.broker_id, state.broker_epoch) for state in data.new_isr_with_epochs]
     return [(member, UNKNOWN_BROKER_EPOCH) for member in data.new_isr]

@@ -1,7 +1,7 @@
 """Describes the changes of a controller request for the audit log (`broker/security/audit.py`).
 
-Each function takes a request and its response, and yields only the changes that succeeded. It names the fields to log
-one by one, so passwords, salts and the HMACs of tokens cannot reach the log.
+Each function takes a request and its response, and yields only the changes that succeeded. Only fields that the
+function lists explicitly are logged, so passwords, salts and the HMACs of tokens cannot reach the log.
 """
 
 from __future__ import annotations

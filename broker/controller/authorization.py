@@ -39,7 +39,7 @@ _REFUSED: Final = ErrorCode.TOPIC_AUTHORIZATION_FAILED
 
 
 class Requester(NamedTuple):
-    """The sender of a request, and the authorizer to check it with."""
+    """The sender of a request, and the authorizer that checks the sender's permissions."""
 
     authorizer: Authorizer
     origin: Origin
@@ -59,8 +59,9 @@ Permitted: TypeAlias = tuple[Message, Finish]
 def authorize(request: Message, requester: Requester, image: MetadataImage) -> Permitted | None:
     """Authorizes each topic or configuration resource of a request separately.
 
-    If some are denied, it returns the request without them, and a function that adds their errors to the response. It
-    returns None if all are allowed, or if this type of request is authorized only as a whole.
+    If some resources are denied, the result has two parts: the request without those resources, and a function that
+    adds their errors to the response. The result is None if all resources are allowed, or if this type of request is
+    authorized only as a whole.
     """
     permit = _PERMITS.get(type(request))
     return None if permit is None else permit(request, requester, image)
@@ -196,9 +197,10 @@ def _refuse_config_change(change: ConfigChange, requester: Requester, image: Met
 
 
 def _find_new_dead_letter_topics(change: ConfigChange, image: MetadataImage) -> Iterator[str]:
-    """Yields the name of the dead letter topic that this change sets for a group, if it differs from the current one.
+    """Yields the name of the dead letter topic that this change sets for a group, unless the group already uses that
+    topic.
 
-    The caller authorizes access to that topic. The current topic is skipped, because tools resend unchanged settings.
+    The caller authorizes access to that topic. An unchanged topic is skipped, because tools resend unchanged settings.
     """
     if change.resource_type != ConfigType.GROUP:
         return

@@ -73,8 +73,8 @@ class MonitoringController(Protocol):
 
 
 class BrokerMonitor:
-    """Fences a broker as soon as its listener refuses connections. It is also a metadata publisher, to learn which
-    brokers are unfenced.
+    """Fences a broker as soon as the broker's listener refuses connections. The monitor is also a metadata publisher,
+    which is how it learns which brokers are unfenced.
     """
 
     def __init__(self, node_id: int, controller: MonitoringController, listener_name: str, accepts: Accepts) -> None:

@@ -1,8 +1,8 @@
 """Broker sessions on the active controller: registration, heartbeats, and fencing when a session expires.
 
-Sessions are soft state, which each new active controller resets. Changes to a broker's state are recorded in the log.
-Full disks are soft state too: every heartbeat repeats them, and brokers send one as soon as the controller changes.
-Counterpart: the broker part of QuorumController, ClusterControlManager.
+Sessions are kept only in memory, and each new active controller starts them afresh. Changes to a broker's state are
+recorded in the log. Reports of full disks are kept only in memory too. Every heartbeat repeats them, and brokers send a
+heartbeat as soon as the controller changes. Counterpart: the broker part of QuorumController, ClusterControlManager.
 """
 
 from __future__ import annotations
@@ -79,7 +79,8 @@ class BrokerSessions:
         self._end_previous_session(image)
 
     def end(self) -> None:
-        """Drops all sessions and reports, when the controller stops being active."""
+        """Drops all broker sessions, and all that the brokers have reported in heartbeats. Called when the controller
+        stops being active."""
         self._registration_offsets.clear()
         self.full_directories.clear()
         self.impaired.clear()
@@ -93,7 +94,8 @@ class BrokerSessions:
             self._heartbeats.forget_others(own.id, None)
 
     def on_records(self, base_offset: int, records: Sequence[VersionedRecord]) -> None:
-        """Picks up new registrations from appended records."""
+        """Notes the broker registrations among the records that the controller has just appended. Forgets the sessions
+        of those brokers' earlier incarnations."""
         for offset, (record, _) in enumerate(records, base_offset):
             if isinstance(record, RegisterBrokerRecord):
                 self._registration_offsets[record.broker_id] = offset
@@ -131,8 +133,8 @@ class BrokerSessions:
     def _is_replaced(self, existing: BrokerRegistration, request: BrokerRegistrationRequest) -> bool:
         """Whether a new process may replace the registered broker before that broker's session expires.
 
-        It may if the old process is known to be dead. That takes two signs: its heartbeat connection is broken, and the
-        new process has locked one of its log directories.
+        This is allowed if the old process is known to be dead. Two things together prove that: the old process's
+        heartbeat connection is broken, and the new process has locked one of the same log directories.
         """
         is_same_place = not set(existing.directories).isdisjoint(request.log_dirs)
         return is_same_place and self._heartbeats.is_lost(existing.id, existing.epoch)
@@ -199,8 +201,8 @@ class BrokerSessions:
             self.full_directories.pop(broker_id, None)
 
     def _move_leaders_off_full_disks(self, broker_id: int) -> Steps[None]:
-        """Moves the leaderships on the broker's full disks to other replicas. Runs after each heartbeat, because topics
-        are created and other replicas catch up while a disk is full.
+        """Moves the leaderships on the broker's full disks to other replicas. Runs after each heartbeat rather than
+        only once, because there may be more to move later: new topics are created, and other replicas catch up.
         """
         records = yield from leadership.full_disk_records(self._controller.view, broker_id)
         if records:
@@ -240,8 +242,8 @@ class BrokerSessions:
         return None if broker is None or broker.epoch != incarnation.epoch or broker.fenced else broker
 
     def _leave(self, incarnation: BrokerIncarnation) -> Steps[None]:
-        """Removes a broker from its partitions in batches, and fences it with the last batch. Other requests are
-        handled between the batches.
+        """Removes a broker from the ISRs, a batch of partitions at a time, and fences the broker with the last batch.
+        Other requests are handled between the batches.
 
         Fencing comes last in case the active controller changes midway. The new controller then sees an unfenced
         broker, and finishes the job.

@@ -207,8 +207,9 @@ def _previous_incarnation_records(
 ) -> Steps[list[VersionedRecord]]:
     """Returns records that remove a restarted broker's previous incarnation from the ISRs.
 
-    The broker may have lost records, through an unclean shutdown or a missing log directory. It is then also removed
-    from the eligible leader replicas (ELR) of the affected partitions. `view` already has the new registration.
+    If the broker may have lost records, it is also removed from the eligible leader replicas (ELR) of the affected
+    partitions. That is the case after an unclean shutdown, or if a log directory is missing. `view` already has the new
+    registration.
     """
     broker_id = new.broker_id
 
@@ -315,8 +316,8 @@ def heartbeat_response(
 
 
 def leaving_records(view: ControllerView, broker: BrokerRegistration, most: int) -> Steps[list[VersionedRecord]]:
-    """Returns records that remove the broker from the ISRs of up to `most` partitions. Skips partitions where it is the
-    only in-sync replica."""
+    """Returns records that remove the broker from the ISRs of up to `most` partitions. Skips partitions where the
+    broker is the only in-sync replica."""
 
     def is_shared(partition: PartitionRegistration) -> bool:
         return len(partition.isr) > 1 and broker.id in partition.isr

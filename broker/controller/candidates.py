@@ -1,7 +1,8 @@
-"""Tracks the replicas that take part in a leader election by the longest log.
+"""Tracks the replicas whose logs are compared when a partition has no eligible leader. The longest log wins that
+election.
 
-When a replica restarts after an unclean shutdown, Kafka drops it from the eligible leader replicas. Here it becomes a
-*candidate* instead, and stays one until the partition acknowledges another record.
+When a replica restarts after an unclean shutdown, Kafka drops it from the eligible leader replicas. In Barnabas the
+replica becomes a *candidate* instead, and stays one until the partition acknowledges another record.
 
 If a candidate's log is known to be intact, the candidate is stored with its broker's current epoch. The controller
 updates the stored epoch at each restart that keeps the log intact. A controller that does not track candidates leaves
@@ -27,8 +28,8 @@ class Restart(NamedTuple):
     had_log_recovery: bool
     """Whether the broker's previous process ran a release that reports the state of its logs after a crash.
 
-    This is False for Apache Kafka and older Barnabas releases. They leave no proof that their logs are intact, so
-    Kafka's election rules apply to their data.
+    This is False for Apache Kafka and older Barnabas releases. These leave no proof that a log is intact, so Kafka's
+    election rules apply to the logs that they wrote.
     """
 
     def has_kept(self, topic_id: Uuid, partition: int) -> bool:
@@ -56,7 +57,8 @@ def update_candidates(
     restart: Restart | None,
     partition: tuple[Uuid, int],
 ) -> list[Candidate]:
-    """Returns a partition's new list of candidates, the replicas whose logs an election by the longest log compares.
+    """Returns a partition's new list of candidates. If the partition has no eligible leader, the controller compares
+    the candidates' logs and elects the longest.
 
     The list has the `known` candidates, plus the replicas that are now `leaving` the ISR and ELR. If a broker has
     restarted, `cluster` must already have its new registration.

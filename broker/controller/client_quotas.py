@@ -1,7 +1,7 @@
 """Turns AlterClientQuotas requests into records.
 
-Each entity has its own error and is changed atomically. An unchanged value needs no record. Counterpart:
-ClientQuotaControlManager (KIP-546, KIP-612).
+Each quota entity (such as a user or a client id) succeeds or fails on its own, and is changed atomically. An unchanged
+value needs no record. Counterpart: ClientQuotaControlManager (KIP-546, KIP-612).
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _INTEGERS: Final = {
     "consumer_byte_rate": LONG_MAX,
     "connection_creation_rate": INT_MAX,
 }
-"""The quotas that are whole numbers, with the highest value of each."""
+"""The quotas whose values must be whole numbers. Maps each quota's name to its maximum value."""
 _OF_CLIENTS: Final = frozenset(
     {"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"}
 )

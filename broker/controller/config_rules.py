@@ -39,8 +39,8 @@ class NodeConfigRules:
         self._layers = ConfigLayers(config)
         self._asked: tuple[Mapping[str, str], Mapping[str, str]] = ({}, {})
         self._effective: dict[tuple[tuple[str, str], ...], list[EffectiveConfig]] = {}
-        """A cache of effective topic configurations, keyed by the topic's own settings. It is valid only for the
-        cluster and broker settings of the latest call."""
+        """A cache of effective topic configurations, keyed by the topic's own settings. The cache is cleared when the
+        cluster-wide or per-broker settings change."""
 
     def validate(
         self,
@@ -60,8 +60,8 @@ class NodeConfigRules:
         """Whether this release knows a configuration key from the metadata log. For a broker, every key counts as
         known.
 
-        Another release may have left unknown keys on a topic or group. They are ignored, because validating them would
-        make every later change of that topic or group fail. Counterpart: KafkaConfigSchema.
+        Another release may have left unknown keys on a topic or group. Such keys are ignored, because validating them
+        would make every later change of that topic or group fail. Counterpart: KafkaConfigSchema.
         """
         if resource_type == ResourceType.BROKER:
             return True
@@ -71,8 +71,8 @@ class NodeConfigRules:
 
     @staticmethod
     def is_list(resource_type: int, key: str) -> bool:
-        """Whether the key is a list that supports APPEND and SUBTRACT. Keys of client metrics and groups never do, as
-        in Kafka.
+        """Whether the key's value is a list, and so supports the APPEND and SUBTRACT operations. As in Kafka, this is
+        False for all keys of client metrics and groups.
         """
         found = _KEYS.get(resource_type, {}).get(key)
         return found is not None and found.type is Type.LIST and resource_type != ResourceType.GROUP
@@ -85,10 +85,12 @@ class NodeConfigRules:
     def inherited_value(
         self, resource: ConfigResource, key: str, broker: Mapping[str, str], cluster: Mapping[str, str]
     ) -> str | None:
-        """Returns the value that a resource inherits for a key that it does not set. None means the built-in default.
+        """Returns the value that a topic or broker inherits if it does not set `key` itself. None means the built-in
+        default.
 
-        The controller cannot read the properties file of another broker. So that broker adds the values from its own
-        file to a change before it forwards the change (`broker/api/handlers/incremental_alter_configs.py`).
+        The controller cannot read the properties file of another broker. A broker therefore adds the values from its
+        own file to a configuration change before forwarding the change
+        (`broker/api/handlers/incremental_alter_configs.py`).
         """
         if resource.type == ResourceType.TOPIC:
             return self.topic_value(key, {}, broker, cluster)
@@ -149,8 +151,8 @@ class NodeConfigRules:
     def _layers_with(self, cluster: Mapping[str, str], broker: Mapping[str, str]) -> ConfigLayers:
         """Returns this node's configuration with the dynamic `cluster` and `broker` settings applied on top.
 
-        Only the settings that affect topics are applied. `broker` may belong to another broker, whose remaining
-        settings could conflict with this node's properties file.
+        Only the settings that affect topics are applied. The reason is that `broker` may hold another broker's
+        settings, and the rest of those could conflict with this node's properties file.
         """
         # This is called for each partition and rarely changes, so the last result is cached.
         if self._asked != (cluster, broker):
@@ -188,7 +190,7 @@ def _check_broker(config: Mapping[str, str], old_config: Mapping[str, str], *, i
     """Validates each changed key of a broker's configuration on its own. Only the target broker can validate the keys
     together.
 
-    Unchanged keys are not checked, so that a key which another release has stored cannot make later changes fail.
+    Unchanged keys are not checked. Otherwise a key stored by another release could make every later change fail.
     """
     for name, text in config.items():
         if text != old_config.get(name):

@@ -1,8 +1,8 @@
 """Dynamic configuration: turns IncrementalAlterConfigs and AlterConfigs requests into records.
 
-Each resource has its own error, and is changed atomically. AlterConfigs, the legacy call, replaces all of a resource's
-configuration: keys that it does not name are removed. For a broker setting, a record is written even if the value stays
-the same. That makes the broker reload a file named by the setting, such as a key store.
+Each resource succeeds or fails on its own, and is changed atomically. AlterConfigs, the legacy call, replaces all of a
+resource's configuration: keys that the request does not name are removed. For a broker setting, a record is written
+even if the value stays the same. That makes the broker reload a file named by the setting, such as a key store.
 
 Counterpart: ConfigurationControlManager and the configuration handlers of ControllerApis (KIP-226, KIP-339).
 """
@@ -105,7 +105,8 @@ def alter_configs(view: ControllerView, request: AlterConfigsRequest) -> Steps[C
 
 
 def altered_records(view: ControllerView, resource: ConfigResource, operations: Operations) -> list[VersionedRecord]:
-    """Returns the records of an incremental change to a resource that exists."""
+    """Returns the metadata records that apply IncrementalAlterConfigs operations to an existing resource, such as a
+    topic."""
     current = view.image.configs.of(resource)
     new_values = {
         key: operate(view.rules, resource.type, key, operation, value, _find_list(view, resource, key, operation))
@@ -118,8 +119,8 @@ def altered_records(view: ControllerView, resource: ConfigResource, operations: 
 
 
 def _find_list(view: ControllerView, resource: ConfigResource, key: str, operation: int) -> str | None:
-    """Returns the current value of the list that an APPEND or SUBTRACT changes: the resource's own value, or else the
-    one that it inherits."""
+    """Returns the current value of a list setting, which an APPEND or SUBTRACT operation is about to change. If the
+    resource does not set the key itself, this is the inherited value."""
     if operation not in LIST_OPERATIONS or not view.rules.is_list(resource.type, key):
         return None
     configs = view.image.configs
@@ -182,7 +183,8 @@ def _check_resource(resource: ConfigResource, count: int) -> None:
 def operate(
     rules: ListRules, resource_type: int, key: str, operation: int, value: str | None, current: str | None
 ) -> str | None:
-    """Returns the value of a key after one operation, or None if the key is removed."""
+    """Returns the new value of a configuration key after one SET, DELETE, APPEND or SUBTRACT operation, or None if the
+    key is removed."""
     if operation == ConfigOperation.DELETE:
         return None
     if operation == ConfigOperation.SET:

@@ -107,13 +107,13 @@ Handler: TypeAlias = (
 )
 
 RECORDS_AT_ONCE: Final = 500
-"""The maximum number of records per Raft batch, for a result whose records need not be appended atomically."""
+"""The maximum number of records per Raft batch, when an operation's records need not be appended atomically."""
 
 _FAILOVER = "the controller that began it is gone"
 
 
 class ControllerRequestContext(NamedTuple):
-    """A request's version, its principal, and the quota that it is charged to."""
+    """The context of a controller request: the API version, the sender's principal, and the quota to charge."""
 
     version: int
     requester: str
@@ -149,7 +149,7 @@ class Controller:
 
         `local_incarnation` is the incarnation id of the broker in this process. That broker is alive as long as this
         controller is. Any earlier incarnation with the same node id must be dead, because this process has locked the
-        log directories. So the broker may register without waiting for the old session to expire.
+        log directories. So the local broker may register without waiting for its old session to expire.
         """
         self._settings = settings
         self._rules = rules
@@ -245,7 +245,8 @@ class Controller:
             yield from self.append(ControllerResult(records, None), "its eligible leader replicas were corrected")
 
     def _renounce(self) -> None:
-        """Drops everything that was not committed, and fails the requests that wait for it."""
+        """Makes this controller inactive. Drops its uncommitted changes, and fails all pending requests with
+        NOT_CONTROLLER."""
         was_active = self._is_active
         self._claimed_epoch = None
         self._is_active = False
@@ -262,7 +263,7 @@ class Controller:
             self._notify_leadership()
 
     def resign(self) -> None:
-        """Gives up the leadership of the quorum, after the work that is running."""
+        """Makes this node give up the leadership of the quorum, in the next iteration of the event loop."""
         asyncio.get_running_loop().call_soon(self._resign, self._claimed_epoch)
 
     def _resign(self, epoch: int | None) -> None:
@@ -289,9 +290,11 @@ class Controller:
         *,
         is_application: bool = False,
     ) -> Reply:
-        """Queues a request, and returns a future for its response. The future gets the response once the records are
-        published here, or an ApiError. `requester` is the principal, for requests that depend on it. `charge` is called
-        for created and deleted partitions.
+        """Queues a request, and returns a future for its response.
+
+        The future completes once the request's metadata records are committed and published on this node. It may fail
+        with ApiError. `requester` is the sender's principal, which only some requests need. `charge` is called to count
+        created and deleted partitions against the sender's quota.
         """
         reply: Reply = asyncio.get_running_loop().create_future()
         if self._is_active:
@@ -346,8 +349,8 @@ class Controller:
         return self._deferred[-1].offset if self._deferred else -1
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
-        """Completes the requests whose records are in the image. This is the last publisher, so the rest of the node
-        already knows the records."""
+        """Answers the pending requests whose records the new metadata image includes. The controller is the last
+        metadata publisher, so all other components of the node have already seen these records."""
         while self._deferred and self._deferred[0].offset <= image.offset:
             entry = self._deferred.popleft()
             if not entry.reply.done():
@@ -367,8 +370,8 @@ class Controller:
         )
 
     def append(self, outcome: ControllerResult[Any], reason: str) -> Steps[int]:
-        """Applies the records to the speculative image and appends them to the metadata log. Returns the last
-        offset.
+        """Appends the records of `outcome` to the metadata log, and returns the offset of the last one. Also applies
+        them to the controller's own image, which includes uncommitted records.
         """
         records = outcome.records
         assert not outcome.is_atomic or len(records) <= MAX_RECORDS_PER_BATCH
@@ -510,9 +513,9 @@ def activation_records(
 ) -> Sequence[VersionedRecord]:
     """Returns the first records of a new active controller, which must be appended as one batch.
 
-    An empty log (one without a metadata.version) gets the bootstrap records. They are in a metadata transaction if
-    the level supports that, so that no node ever publishes half of them. A transaction that a predecessor left open
-    is aborted.
+    An empty log (one without a metadata.version) gets the bootstrap records. If their metadata.version supports it,
+    they are wrapped in a metadata transaction, so that no node ever publishes only half of them. If the previous
+    controller left a transaction open, that transaction is aborted.
 
     Counterpart: ActivationRecordsGenerator (KIP-778, KIP-868).
     """

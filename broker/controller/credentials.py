@@ -1,4 +1,5 @@
-"""Dispatches requests about SCRAM users and delegation tokens. Their code is imported on first use."""
+"""Dispatches requests about SCRAM users and delegation tokens. The modules that handle them are imported on first
+use."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """Creates, renews and expires delegation tokens.
 
-The receiving handler checks whether the connection may request tokens, and for which users. Counterpart:
-DelegationTokenControlManager (KIP-48, KIP-900).
+The API handler that receives the request checks whether the connection may request tokens, and for which users.
+Counterpart: DelegationTokenControlManager (KIP-48, KIP-900).
 """
 
 from __future__ import annotations
@@ -88,7 +88,8 @@ def renew_delegation_token(
 def expire_delegation_token(
     view: ControllerView, request: ExpireDelegationTokenRequest, requester: str, now_ms: int
 ) -> ControllerResult[ExpireDelegationTokenResponse]:
-    """Handles ExpireDelegationToken. A negative period removes the token at once, even if it has already expired."""
+    """Handles ExpireDelegationToken. A negative expiry period removes the token at once, even if the token has already
+    expired."""
     try:
         token_id, token = _find_token(view, _settings(view), request.hmac)
         _check_renewer(token, requester)
@@ -105,7 +106,8 @@ def expire_delegation_token(
 
 
 def remove_expired_tokens(view: ControllerView, now_ms: int) -> ControllerResult[bool]:
-    """Returns records that remove expired delegation tokens. The result's response is True if more remain."""
+    """Returns records that remove expired delegation tokens. The result's `response` is True if more expired tokens
+    remain to be removed."""
     tokens = view.image.delegation_tokens.tokens
     expired = [token_id for token_id, token in tokens.items() if has_expired(token, now_ms)]
     records: list[VersionedRecord] = []

@@ -34,11 +34,11 @@ Response = TypeVar("Response")
 def add_min_isr_changes(view: ControllerView, result: ControllerResult[Response]) -> Steps[ControllerResult[Response]]:
     """Adds to `result` the partition records that a change of min.insync.replicas or of the ELR feature requires.
 
-    First, a partition's ELR is emptied if its ISR meets the old or the new minimum. The leader may then acknowledge
-    records that the replicas in the ELR lack.
+    First, a partition's eligible leader replicas (ELR) are cleared if its ISR meets the old or the new minimum. With an
+    ISR of that size, the leader may acknowledge records that the replicas in the ELR lack.
 
-    Second, if the minimum rises, the partition epoch is bumped. So the leader cannot change the ISR until it has read
-    the new minimum.
+    Second, if the minimum rises, the partition epoch is bumped. This keeps the leader from changing the ISR until it
+    has read the new minimum.
 
     The order of the records is safe even if they are split into several batches.
     """
@@ -66,7 +66,7 @@ def add_min_isr_changes(view: ControllerView, result: ControllerResult[Response]
 
 
 def _guaranteed_min_isr(view: ControllerView, topic_name: str) -> int:
-    """Returns the min.insync.replicas that the controller can assume a topic's leaders to enforce.
+    """Returns the value of min.insync.replicas that the topic's leaders are guaranteed to enforce.
 
     Without the ELR feature this is 1, because each broker may have its own value in its properties file.
     """
@@ -80,8 +80,8 @@ def _affects_min_isr(record: Message) -> bool:
 
 
 def remove_stale_replicas(view: ControllerView) -> Steps[list[VersionedRecord]]:
-    """Returns records that remove replicas from the ELRs if they may lack data. Runs when this controller becomes
-    active.
+    """Returns records that remove possibly incomplete replicas from the eligible leader replicas (ELR) of all
+    partitions. Runs when this controller becomes active.
 
     Apache Kafka and earlier Barnabas releases can leave such a replica in the ELR. One reassignment removes the replica
     from the partition, but not from the ELR. A second reassignment adds it back, with an empty log.

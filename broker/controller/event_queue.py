@@ -1,8 +1,9 @@
 """The controller's event queue: runs operations one at a time, in steps, so that none blocks the event loop.
 
 An operation may touch tens of thousands of partitions, and its input must not change until its records are appended. So
-it is a generator that yields wherever it can be interrupted. An operation that exceeds a time slice continues in the
-next loop iteration, while later ones wait. A short one runs within the call that adds it.
+each operation is a generator that yields wherever it can be interrupted. An operation that exceeds a time slice
+continues in the next loop iteration, while later ones wait. A short operation runs to its end inside the call that
+queues it.
 
 Counterpart: the event queue of QuorumController.
 """
@@ -36,7 +37,7 @@ class ControllerEventQueue:
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
         self._jobs: deque[_Job] = deque()
-        """The queued operations. The first may have started."""
+        """The queued operations. The first one may already be partly done."""
         self._is_running = False
         """Whether an operation is executing right now, further up the call stack."""
         self._next_iteration: asyncio.Handle | None = None
@@ -53,7 +54,7 @@ class ControllerEventQueue:
     def drop(self) -> None:
         """Drops all operations, including the running one.
 
-        If an operation calls this itself, it must do no further work afterwards.
+        If the running operation calls this method, that operation must do no further work afterwards.
         """
         jobs, self._jobs = self._jobs, deque()
         if self._is_running:

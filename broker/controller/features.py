@@ -1,8 +1,8 @@
-"""Changes of finalized feature levels. A request is atomic.
+"""Handles UpdateFeatures, which changes finalized feature levels. A request changes either all of its features or none.
 
 A level must be supported by this controller, by every registered broker and by every other controller. kraft.version is
-stored by Raft, not in a metadata record. So for kraft.version the result only names the new level, and contains a
-NoOpRecord so that the request has an offset to wait for.
+stored by Raft, not in a metadata record. So for kraft.version, this module only tells its caller the new level. It also
+returns a NoOpRecord, so that the response has a log offset to wait for.
 
 Counterpart: FeatureControlManager (KIP-584, KIP-778, KIP-1022).
 """
@@ -162,7 +162,7 @@ def _metadata_version_record(view: ControllerView, level: int, upgrade_type: int
 
 
 def _elr_safety_records(view: ControllerView) -> list[VersionedRecord]:
-    """Returns records that set min.insync.replicas as a cluster-wide default, and remove it from the settings of
+    """Returns records that set min.insync.replicas as a cluster-wide default, and remove that key from the settings of
     individual brokers. Eligible leader replicas (ELR) are safe only if all brokers use the same value."""
     records: list[VersionedRecord] = []
     configs = view.image.configs

@@ -1,8 +1,8 @@
 """Moves a stopping broker's leaderships away a few at a time, before its controlled shutdown begins.
 
-If hundreds move at once, all their clients authenticate with the new leaders at the same moment, which delays writes.
-Each step is an ordinary election among in-sync replicas: the broker stays active and in every ISR meanwhile. The
-controlled shutdown then moves the rest, as it does for a broker with few leaderships.
+If hundreds of leaderships move at once, all their clients authenticate with the new leaders at the same moment, which
+delays writes. Each step is an ordinary election among in-sync replicas: the broker stays active and in every ISR
+meanwhile. The controlled shutdown then moves the rest, as it does for a broker with few leaderships.
 
 Heartbeats trigger the steps; a stopping broker sends one every 50 ms. The schedule is kept only in memory, so a new
 controller starts it over. Kafka moves all leaderships at once.
@@ -21,8 +21,9 @@ from broker.metadata.image_records import VersionedRecord
 from broker.metadata.partitions import PartitionRegistration
 
 HANDOVER_MAX_S: Final = 3.0
-"""The maximum duration of a gradual handover. A broker with many leaderships uses larger steps, because a service
-manager limits the time for a stop.
+"""The maximum time that a stopping broker spends on moving its leaderships away a few at a time. A broker with many
+leaderships moves more of them at once to stay within this time, because a service manager limits how long a shutdown
+may take.
 """
 
 
@@ -41,8 +42,8 @@ class GradualHandovers:
     ) -> Steps[list[VersionedRecord] | None]:
         """Returns the records for the next few leader elections that move leaderships off a stopping broker.
 
-        The list is empty if no elections are due yet. The result is None once the handover is over, and the controlled
-        shutdown should begin.
+        The list is empty if no elections are due yet. The result is None once this gradual phase is over, which means
+        that the controlled shutdown should begin.
         """
         cluster = view.image.cluster
         stopping = {broker.id} | {

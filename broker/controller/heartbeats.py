@@ -1,7 +1,8 @@
-"""Tracks the last heartbeat of each broker. This is soft state of the active controller, lost with its leadership.
+"""Tracks the last heartbeat of each broker. The active controller keeps this only in memory, and forgets it on becoming
+inactive.
 
 Entries are per broker incarnation, that is (id, epoch). A new controller knows only the brokers in the image, and
-grants each unfenced one a full session from the moment it takes over.
+starts a full session timeout for each unfenced broker on becoming active.
 
 Counterpart: BrokerHeartbeatManager, BrokerHeartbeatTracker.
 """
@@ -44,7 +45,7 @@ class BrokerHeartbeats:
         self._brokers: dict[BrokerIncarnation, _Heartbeat] = {}
 
     def begin(self, cluster: ClusterImage, now_s: float) -> None:
-        """Begins a session for every unfenced broker: the controller has become active."""
+        """Starts a session for every unfenced broker. Called when the controller becomes active."""
         self._brokers.clear()
         for broker in cluster.brokers.values():
             entry = self._entry(broker.id, broker.epoch)
@@ -59,8 +60,8 @@ class BrokerHeartbeats:
         entry.is_heard = True
 
     def is_silent(self, broker_id: int, epoch: int) -> bool:
-        """Whether the broker may be dead: this controller has had no heartbeat from it, its connection is broken, or
-        its session has ended.
+        """Whether the broker may be dead. That is so if this controller has never had a heartbeat from the broker, if
+        the broker's heartbeat connection is broken, or if the broker's session has expired.
         """
         entry = self._brokers.get(BrokerIncarnation(broker_id, epoch))
         return entry is None or not entry.is_heard or entry.is_lost or entry.contact_time_s is None
@@ -80,7 +81,8 @@ class BrokerHeartbeats:
         return entry is not None and entry.is_lost
 
     def forget_others(self, broker_id: int, epoch: int | None) -> None:
-        """Drops every incarnation of the broker but the given one."""
+        """Forgets the heartbeat state of all incarnations of the broker, except the one with the broker epoch
+        `epoch`."""
         for incarnation in [each for each in self._brokers if each.id == broker_id and each.epoch != epoch]:
             del self._brokers[incarnation]
 
@@ -106,14 +108,15 @@ class BrokerHeartbeats:
         return now_s <= entry.contact_time_s + self.session_timeout_s
 
     def expired(self, now_s: float) -> BrokerIncarnation | None:
-        """Returns one incarnation whose session has ended, if there is any."""
+        """Returns any one broker incarnation whose session has expired, or None if no session has."""
         for incarnation, entry in self._brokers.items():
             if entry.contact_time_s is not None and entry.contact_time_s + self.session_timeout_s < now_s:
                 return incarnation
         return None
 
     def next_expiry_s(self) -> float | None:
-        """When the first session expires unless a heartbeat arrives."""
+        """Returns the earliest time at which a broker session will expire if no more heartbeats arrive. Returns None if
+        there are no sessions."""
         times = [entry.contact_time_s for entry in self._brokers.values() if entry.contact_time_s is not None]
         return min(times) + self.session_timeout_s if times else None
 
@@ -123,8 +126,8 @@ class BrokerHeartbeats:
     def begin_controlled_shutdown(self, broker_id: int, epoch: int, offset: int) -> None:
         """Records that the broker's controlled shutdown has begun.
 
-        `offset` is the offset of the last record that moves its leaderships. If this is called again, the first offset
-        is kept.
+        `offset` is the offset of the last metadata record that moves the broker's leaderships. If this method is called
+        again, the offset from the first call is kept.
         """
         entry = self._entry(broker_id, epoch)
         if entry.controlled_shutdown_offset < 0:
@@ -140,8 +143,8 @@ class BrokerHeartbeats:
     def may_shut_down(self, broker: BrokerRegistration, cluster: ClusterImage) -> bool:
         """Whether a broker in controlled shutdown may now stop.
 
-        It may once every active broker has replayed the records that moved its leaderships. From then on, no broker
-        sends it requests.
+        This is allowed once every active broker has replayed the records that moved the stopping broker's leaderships.
+        From then on, no broker sends requests to the stopping one.
         """
         shutdown_offset = self._entry(broker.id, broker.epoch).controlled_shutdown_offset
         return all(

@@ -1,8 +1,8 @@
 """Collects the brokers' health reports on the active controller, and acts when `impairment.py` finds a broker impaired.
 
-An impaired broker hands over its leaderships, and is *demoted* until it has been healthy for some minutes: elections
-choose it only if no other replica can lead. All of this is kept only in memory, so a new controller starts from fresh
-reports.
+A broker is impaired if it sends heartbeats, but its disk hangs or a firewall blocks it. It hands over its leaderships,
+and is *demoted* until it has been healthy for some minutes: elections choose it only if no other replica can lead. All
+of this is kept only in memory, so a new controller starts from fresh reports.
 """
 
 from __future__ import annotations
@@ -29,15 +29,16 @@ logger = logging.getLogger(__name__)
 
 DEMOTION_S: Final = 180.0
 RESIGN_INTERVAL_S: Final = 60.0
-"""The minimum time between two resignations of an active controller that runs on an impaired machine.
+"""The minimum time between two resignations of a controller whose machine is impaired (by a hung disk or a blocked
+port).
 
-The controller may be elected again within this time. It then stays active, and itself moves the partition leaderships
-off the impaired broker.
+If the controller is elected again within this time, it stays active. It then moves the partition leaderships off the
+impaired broker itself.
 """
 VERDICTS_PER_ROUND: Final = 3
-"""How often the brokers' health reports are evaluated, per round in which each broker sends one heartbeat.
-
-For example, with 30 brokers they are evaluated after every 10 reports. A changed report triggers an evaluation at once.
+"""How many times per heartbeat round the controller evaluates the brokers' health reports. In one round, each broker
+sends one report. For example, with 30 brokers the controller evaluates after every 10 reports. A changed report
+triggers an evaluation at once.
 """
 
 
@@ -49,10 +50,11 @@ class _ReceivedReport(NamedTuple):
     summary: object
 
     def drop_restarted_peers(self, cluster: ClusterImage) -> HealthReport:
-        """Returns the health report without its probes of brokers that have restarted since.
+        """Returns a copy of the health report without outdated probe results: those about brokers that have restarted
+        since the probe.
 
         A broker's epoch is the offset of its registration record. If the report's sender had not yet replayed that
-        offset, its probe was of the broker's previous process.
+        offset, the sender was probing the broker's previous process.
         """
         current = (each for each in self.report.listeners if cluster.broker_epoch(each.node) <= self.metadata_offset)
         return replace(self.report, listeners=tuple(current))
@@ -71,15 +73,16 @@ class ImpairedBrokers:
         self._resigned_s = -math.inf
         self._unjudged_reports = 0
         self._left_isrs: dict[Impairment, set[tuple[Uuid, int]]] = {}
-        """For each impaired broker, the partitions in which it has already been removed from the ISR once.
+        """For each impaired broker, the (topic id, partition) pairs from whose ISRs the controller has already removed
+        that broker once.
 
         If the broker rejoins one of these ISRs, it is evidently able to replicate the partition, and is not removed
         again.
         """
         self._impairments: dict[int, Impairment] = {}
         self.demoted: dict[int, float] = {}
-        """The brokers that elections avoid because they are or recently were impaired, each with the time of its last
-        symptom."""
+        """The brokers that leader elections avoid, because they are or recently were impaired (by a hung disk or a
+        blocked port). Maps each broker id to the time when a health report last showed a sign of the fault."""
 
     def clear(self) -> None:
         self._received.clear()
@@ -90,8 +93,8 @@ class ImpairedBrokers:
     def choose_impairment(self, receiver: int) -> Impairment | None:
         """Returns the impaired broker to report in the heartbeat response to the broker `receiver`.
 
-        If `receiver` is impaired itself, the result is its own impairment. Otherwise it is that of any other broker, or
-        None if all are healthy.
+        If `receiver` itself is impaired, the result describes `receiver`. Otherwise it describes any one impaired
+        broker. The result is None if all brokers are healthy.
         """
         return self._impairments.get(receiver) or next(iter(self._impairments.values()), None)
 
@@ -153,7 +156,7 @@ class ImpairedBrokers:
 
     def _hand_over(self, impairment: Impairment, reports: Reports, *, is_local: bool) -> Steps[None]:
         """Moves the leaderships of an impaired broker to other replicas. If the broker is on this controller's machine
-        (`is_local`), the controller may resign instead.
+        (`is_local`), the controller may instead give up the leadership of the quorum.
         """
         if impairment != self._impairments.get(impairment.node):
             return

@@ -24,13 +24,13 @@ from protocol.extensions.node_health import (
 )
 
 SLOWER_FACTOR: Final = 10
-"""How many times slower than all disks of other machines a disk must be to count as hung.
+"""A disk counts as hung only if it is this many times slower than every disk of the other machines.
 
 Without this comparison, a cluster in which all disks are overloaded would seem to have a fault.
 """
 WITNESSES_MIN: Final = 2
-"""The minimum number of failed probes for declaring a broker impaired. If only one probe fails, the fault may be at
-either end of the connection."""
+"""The minimum number of failed connection probes between brokers before a broker is declared impaired. If only one
+probe fails, the fault may be at either end of the connection."""
 _NEEDED_BY_LEADERS: Final = (ListenerRole.REPLICATION, ListenerRole.CLIENTS)
 
 Reports = Mapping[int, HealthReport]
@@ -63,7 +63,8 @@ class Evidence:
                     self._probes_of.setdefault(each.node, []).append((machines[witness], each))
 
     def find_impairments(self) -> dict[int, Impairment]:
-        """Returns the impaired brokers. They are all on one machine."""
+        """Returns the impairment (a hung disk or a blocked port) of each impaired broker, by broker id. The result is
+        empty unless all faults point to one machine."""
         machines = self._machines
         if len(set(machines.values())) < 2 or len(self._reports) < len(machines):
             return {}
@@ -83,8 +84,8 @@ class Evidence:
     def has_symptoms(self, node: int, ignored: Collection[Machine] = ()) -> bool:
         """Whether any health report hints at a fault of the broker `node`, such as a hung disk or a failed probe.
 
-        One hint is enough here, whereas declaring the broker impaired takes more. Probes sent from the `ignored`
-        machines do not count.
+        A single hint makes this True, although it is not enough to declare the broker impaired. Probes sent from the
+        `ignored` machines do not count.
         """
         if node in self._reports and (self._has_hung_disk(node) or self._judge_outgoing(node, ignored)):
             return True
@@ -163,9 +164,9 @@ def summarize(report: HealthReport, after_ms: int) -> object:
 def can_elect_without(nodes: Set[int], voters: Collection[int], following: Collection[int], reports: Reports) -> bool:
     """Whether the quorum could still elect a leader if the voters in `nodes` took no part.
 
-    An election needs a majority of all `voters`. A remaining voter counts only if it is in `following`, which lists the
-    voters that are fetching the metadata log. It does not count if a report says that its controller listener is
-    unreachable.
+    An election needs a majority of all `voters`. A voter outside `nodes` counts towards that majority on two
+    conditions. It must be in `following`, the voters that are fetching the metadata log. And no health report may say
+    that the voter's controller listener is unreachable.
     """
     closed = {
         each.node

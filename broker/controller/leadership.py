@@ -1,4 +1,5 @@
-"""Leader elections and ISR changes, on request or when brokers join, leave, shut down, or lose or fill directories.
+"""Leader elections and ISR changes, on request or after a broker's state changes. For example, a broker joins, leaves
+or shuts down, or one of its log directories fails or fills up.
 
 Operations that may touch all partitions run in steps (event_queue.py).
 
@@ -6,8 +7,8 @@ The leaderships on a full disk move to in-sync replicas with free space. No elec
 while another replica can lead. If all replicas are on full disks, nothing moves. The broker stays registered and keeps
 its replicas, which lead again after the next preferred election.
 
-A follower with a full disk leaves the ISR at the first records that it cannot store. If the ISR would fall below
-`min.insync.replicas`, it stays for `replica.lag.time.max.ms`, and writes wait.
+A follower with a full disk leaves the ISR as soon as it cannot store a record. If the ISR would then fall below
+`min.insync.replicas`, the follower stays in it for `replica.lag.time.max.ms`, and writes wait.
 
 Counterpart: the leader and ISR parts of ReplicationControlManager, BrokersToIsrs, BrokersToElrs.
 """
@@ -98,7 +99,7 @@ def leader_and_isr_records(
 
     The image does not show the broker's new state yet. So `broker_to_add` is treated as alive, and `broker_to_remove`
     as dead, whatever the image says. A broker that shut down uncleanly may have lost acknowledged records, so it leaves
-    the ELR, too. Replicas of the broker to remove that are assigned to one of `lost_directories` are marked as lost.
+    the ELR, too. If `broker_to_remove` has replicas in one of `lost_directories`, those replicas are marked as lost.
     """
 
     def is_acceptable(broker_id: int) -> bool:
@@ -126,7 +127,8 @@ def leader_and_isr_records(
 
 
 def records_without(view: ControllerView, broker_id: int) -> Steps[list[VersionedRecord]]:
-    """Returns records that remove the broker from every ISR, and elect new leaders where it leads."""
+    """Returns records that remove the broker from every ISR, and elect new leaders for the partitions that the broker
+    leads."""
     partitions = yield from concerned_partitions(view.image, has_in_sync(broker_id))
     return (yield from leader_and_isr_records(view, partitions, broker_to_remove=broker_id))
 
@@ -146,8 +148,9 @@ def reported_log_records(view: ControllerView, reports: LogReports) -> Steps[lis
 def full_disk_records(view: ControllerView, broker_id: int) -> Steps[list[VersionedRecord]]:
     """Returns records that move the leaderships on the broker's full disks to in-sync replicas with free space.
 
-    The broker is also removed from the ISR if enough replicas remain, so that the new leader does not wait for it. It
-    might never fetch from that leader: if its metadata log is on the full disk too, it cannot learn of the change.
+    If enough replicas remain, the broker is also removed from the ISR, so that the new leader does not wait for the
+    broker. The wait could be long: if the broker's metadata log is on the full disk too, the broker cannot learn of the
+    new leader, and never fetches from it.
     """
 
     def is_concerned(partition: PartitionRegistration) -> bool:
@@ -172,8 +175,8 @@ def impaired_broker_records(
 ) -> Steps[list[VersionedRecord]]:
     """Returns records that move an impaired broker's leaderships to replicas that can commit writes.
 
-    A broker that cannot replicate as a follower is also removed from each ISR that is large enough without it. These
-    partitions are added to `left_isrs`. If the broker later rejoins the ISR of a partition in that set, it is not
+    If the broker cannot even replicate as a follower, it is also removed from each ISR that has enough other replicas.
+    These partitions are added to `left_isrs`. If the broker later rejoins the ISR of a partition in that set, it is not
     removed again. `others` are the other impaired brokers on the same machine, which must not become leaders.
     """
     broker_id = impairment.node
@@ -257,8 +260,8 @@ def _elect_leader(
 
 
 def balance_leaders(view: ControllerView) -> Steps[ControllerResult[bool]]:
-    """Elects the preferred replica for partitions where it is not the leader. The result's `response` is True if there
-    may be more to do.
+    """Returns records that make each partition's preferred replica its leader again. The result's `response` is True if
+    more partitions may still need such an election.
     """
     records: list[VersionedRecord] = []
     for topic, partition_id, partition in view.image.topics.partitions():
@@ -277,7 +280,7 @@ def balance_leaders(view: ControllerView) -> Steps[ControllerResult[bool]]:
 
 def elect_unclean_leaders(view: ControllerView) -> Steps[ControllerResult[bool]]:
     """Elects leaders for leaderless partitions of topics that allow unclean elections. The result's `response` is True
-    if there may be more to do.
+    if more partitions may still need such an election.
     """
     records: list[VersionedRecord] = []
     for topic, partition_id, _ in (yield from concerned_partitions(view.image, has_no_leader)):

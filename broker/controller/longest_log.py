@@ -43,7 +43,7 @@ class Completeness(Enum):
 
 
 class ElectionState(NamedTuple):
-    """The controller's knowledge of one partition without a leader. Replicas are named by their broker ids."""
+    """What the controller knows about one leaderless partition. Replicas are named by their broker ids."""
 
     replicas: tuple[int, ...]
     """All replicas of the partition, in order of preference as leader."""
@@ -57,10 +57,10 @@ class ElectionState(NamedTuple):
     fallback: int | None
     """The broker id of the partition's last leader, which is the fallback for an unclean election.
 
-    If other replicas do not return in time, the election goes ahead once this broker has reported its log.
+    If other replicas do not return in time, the election goes ahead once this broker has reported where its log ends.
 
-    The value is None if an eligible leader replica stopped before the leader did. The leader may have lost records in
-    its crash that the eligible replica still has.
+    The value is None if an eligible leader replica stopped before the leader did. In that case the eligible replica may
+    still have records that the leader lost in its crash.
     """
     waited_s: float
 
@@ -70,7 +70,9 @@ def choose_leader(
 ) -> tuple[int, Completeness] | None:
     """Returns the broker to elect and how complete its log is, or None while the partition has to wait.
 
-    `allows_unclean` permits a leader that may lack records of an absent replica. `is_forced` skips the waits."""
+    `allows_unclean` permits an election even though an offline replica may have records that the new leader lacks.
+    `is_forced` elects a leader without waiting for more replicas to report their logs.
+    """
     reports = state.reports
     if not reports and len(state.replicas) == 1 and state.fallback is not None and state.fallback in state.live:
         # Either the broker was unfenced before its first report, or its log cannot be opened. Such a log has no proof,
@@ -115,12 +117,12 @@ def choose_leader(
 def _is_replaceable(broker_id: int, state: ElectionState) -> bool:
     """Whether to leave a replica out of the election, because its log end looks corrupt and another replica can lead.
 
-    A flipped bit in the offset of the last batch can make a log seem the longest. It shows as a gap in the offsets
-    before that batch. The replica is left out only if a former ISR or ELR member without such a gap has an equally
-    complete log.
+    A flipped bit in the offset of the last batch can make a log seem the longest. Such damage shows as a gap in the
+    offsets before that batch. The replica is left out only if a former ISR or ELR member without such a gap has an
+    equally complete log.
 
-    Compaction leaves gaps too, but only among old records. So another in-sync replica's log would not end within a gap
-    from compaction.
+    Compaction leaves gaps too, but is not mistaken for damage. Its gaps lie among old records, so no in-sync replica's
+    log ends inside one.
     """
     report = state.reports[broker_id]
     if report.suspect_end == UNKNOWN:
@@ -151,8 +153,8 @@ def _extends(report: LogReport, last_epoch: int, end_offset: int) -> bool:
 def _log_end(report: LogReport, reports: Collection[LogReport]) -> tuple[int, int]:
     """Returns (last leader epoch, end offset) of a reported log, as the key for finding the longest log.
 
-    A log that retention has emptied has no last epoch, and would rank below shorter logs. So it borrows the highest
-    epoch among the `reports` whose end offset is not above its own.
+    A log that retention has emptied has no last epoch, and would rank below shorter logs. Such a log is ranked with the
+    highest epoch of the other logs in `reports` that end at or before the same offset.
     """
     if report.last_epoch != UNKNOWN:
         return report.last_epoch, report.end_offset

@@ -55,8 +55,8 @@ class ElectionType(Enum):
 
 
 class PartitionChange:
-    """Builds a change to one partition. It starts from the partition's current state, and the caller sets the target
-    state.
+    """Builds a change to one partition. The attributes start as the partition's current state, and the caller sets them
+    to the target state.
 
     `is_acceptable_leader` says whether a broker is alive and its replica's directory is online.
     """
@@ -142,8 +142,8 @@ class PartitionChange:
     def _is_isr_stale(self) -> bool:
         """Whether the partition is leaderless, and its stored ISR lists replicas that may not be in sync.
 
-        Without the ELR feature, the metadata must never have an empty ISR. So the last members stay listed, although
-        they are merely candidates in a pending election by the longest log.
+        Without the ELR feature, the metadata must never have an empty ISR. So the last members of the ISR stay listed.
+        In truth they are only candidates, whose logs will be compared to elect the longest.
         """
         before = self._partition
         return bool(before.isr) and not before.has_leader and before.pending_election is not None
@@ -255,8 +255,9 @@ class PartitionChange:
         return self.election in (ElectionType.UNCLEAN, ElectionType.FORCED)
 
     def _note_loss(self, leader: int) -> None:
-        """Records that electing `leader` may lose records, and clears the ELR and the candidates: the leader's log
-        defines the partition from now on.
+        """Adds a possible data loss to the partition's metadata, because the newly elected `leader` may lack
+        acknowledged records. Also clears the ELR and the election candidates, since only the new leader's log counts
+        from now on.
         """
         assert self._view.reported_logs is not None
         before = self._partition
@@ -270,8 +271,8 @@ class PartitionChange:
     def _complete_last_loss(self) -> None:
         """Fills in the offset of the partition's last recorded data loss, if that offset is still unknown.
 
-        The offset is the end of the elected leader's log. It is unknown at first if an operator forced the election
-        before that leader had reported its log.
+        The offset is the end of the elected leader's log. The offset is unknown at first if an operator forced the
+        election before that leader had reported where its log ends.
         """
         if self._losses and (last := self._losses[-1]).end_offset == UNKNOWN:
             report = self._reports(last.leader_epoch)[0].get(self._partition.leader)
@@ -322,7 +323,7 @@ class PartitionChange:
                 record.leader_recovery_state = RECOVERING
 
     def _elected_leader(self) -> tuple[int, bool]:
-        """Returns the new leader, and whether its election is unclean."""
+        """Returns the new leader's broker id, and whether its election is unclean."""
         preferred = self.replicas[0]
         if self.election is ElectionType.PREFERRED and self._qualifies(preferred) and not self._is_avoided(preferred):
             return preferred, False
@@ -395,8 +396,9 @@ class PartitionChange:
     def _last_known_leader(self) -> tuple[int, ...]:
         """Returns the replica to elect as a last resort, when no replica is in sync or eligible.
 
-        Normally that is the last known leader. If its log directory is missing, it is the last replica that was
-        eligible. The result is a tuple with that broker's id, or an empty tuple if there is no such replica.
+        Normally that is the last known leader. If that leader's log directory is missing, the last replica that was
+        eligible is chosen instead. The result is a tuple with that broker's id, or an empty tuple if there is no such
+        replica.
         """
         before = self._partition
         last = self.isr[:1] or ((before.leader,) if before.has_leader else before.isr[:1] or before.last_known_elr)
@@ -444,7 +446,8 @@ def _changes_nothing(record: PartitionChangeRecord) -> bool:
 def completed_reassignment(
     replicas: Sequence[int], removing: Sequence[int], adding: Sequence[int], isr: Sequence[int]
 ) -> tuple[tuple[int, ...], tuple[int, ...]] | None:
-    """Returns (replicas, ISR) after the reassignment, or None if it cannot end now.
+    """Returns the (replicas, ISR) that a partition has once its reassignment is complete, or None if the reassignment
+    cannot complete yet.
 
     All added replicas must be in sync. If the replication factor decreases, all remaining replicas must be in sync too,
     so that completing the reassignment does not shrink the ISR further than necessary.

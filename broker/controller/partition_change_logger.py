@@ -33,7 +33,8 @@ LINES_MAX: Final = 10
 """The maximum number of log lines for each kind of change in one period."""
 PERIOD_S: Final = 10.0
 GROUPS_MAX: Final = 5
-"""The summary line names this many of the largest groups of changes."""
+"""The maximum number of groups of similar partition changes that a summary line in the log lists. The largest groups
+are chosen."""
 
 
 class _ChangeCategory:
@@ -52,8 +53,8 @@ class _ChangeCategory:
         self._rest: Counter[tuple[object, ...]] = Counter()
 
     def log_change(self, line: str, *values: object) -> None:
-        """Logs one partition change. If the maximum number of lines for this period has been reached, it only counts
-        the change.
+        """Logs one partition change. Once this period's limit on log lines has been reached, the change is only counted
+        for the summary line.
 
         `line` is a format string for `values`, which begin with the topic and the partition. Counted changes are
         grouped by the remaining values.
@@ -101,8 +102,8 @@ class PartitionChangeLogger:
         self._period: asyncio.TimerHandle | None = None
 
     def on_records(self, before: MetadataImage, records: Iterable[VersionedRecord], reason: str) -> Steps[None]:
-        """Logs the leader changes and reassignments in `records`. `before` is the image that they change, and `reason`
-        says why the controller writes them.
+        """Logs the leader changes and reassignments in `records`. `before` is the metadata image without these records,
+        and `reason` says why the controller writes them.
         """
         for record, _ in records:
             yield
@@ -199,9 +200,9 @@ class PartitionChangeLogger:
 def _was_in_sync(before: PartitionRegistration, record: PartitionChangeRecord) -> bool:
     """Whether the leader that `record` elects has all acknowledged records.
 
-    It has if it was in the ISR or ELR before. It also has if the record completes a reassignment: such a record can add
-    a caught-up replica to the ISR and elect it in one step. A record that cancels a reassignment gives no such
-    guarantee, because no leader has confirmed the ISR that it sets.
+    That is so if the new leader was in the ISR or ELR before. It is also so if the record completes a reassignment:
+    such a record can add a caught-up replica to the ISR and elect it in one step. A record that cancels a reassignment
+    gives no such guarantee, because no leader has confirmed the ISR in that record.
     """
     if record.leader in before.isr or record.leader in before.elr:
         return True

@@ -1,7 +1,7 @@
 """The active controller's periodic tasks, driven by one timer for the next due task.
 
-It fences brokers with expired sessions, gives leadership back to preferred replicas, elects unclean leaders where
-topics allow it, removes delegation tokens that have expired, and writes a NoOpRecord when the log is idle. Counterpart:
+The tasks fence brokers with expired sessions, give leadership back to preferred replicas, elect unclean leaders where
+topics allow it, remove expired delegation tokens, and write a NoOpRecord when the log is idle. Counterpart:
 PeriodicTaskControlManager (KIP-835).
 """
 
@@ -27,7 +27,8 @@ STALL_THRESHOLD_S: Final = 1.0
 """If the timer fires this many seconds late, the whole process is assumed to have stalled. Brokers' heartbeats may then
 be waiting unread."""
 TIMER_MARGIN_S: Final = 0.001
-"""The delay added to a session's deadline for the timer, because a session expires only after its deadline."""
+"""How long after a broker session's deadline the timer fires. At the deadline itself, the session would not count as
+expired yet."""
 
 
 class TaskIntervals(NamedTuple):
@@ -52,7 +53,7 @@ class PeriodicTasks:
         self._timing = timing
         self._clock = clock
         self._is_running = False
-        """Whether due tasks are still running."""
+        """Whether the tasks that were last due have been started and have not finished yet."""
         self._timer: asyncio.TimerHandle | None = None
         self._timer_due_s = 0.0
         self._last_append_s = 0.0
@@ -61,7 +62,8 @@ class PeriodicTasks:
         self._next_token_check_s = 0.0
 
     def on_append(self) -> None:
-        """Restarts the idle interval, because the controller has appended records."""
+        """Notes that the controller has appended records. This postpones the NoOpRecord that is written when the log is
+        idle."""
         self._last_append_s = self._clock.monotonic()
 
     def begin(self) -> None:
@@ -89,8 +91,8 @@ class PeriodicTasks:
         )
 
     def schedule(self) -> None:
-        """Sets the timer for the next due task. Firing early is harmless, so the timer is replaced only if it would
-        fire too late."""
+        """Sets the timer for the next due task. A timer that is already set is replaced only if it would fire too late,
+        because firing early is harmless."""
         due_s = self._due_s()
         if self._is_running or due_s == math.inf or (self._timer is not None and self._timer_due_s <= due_s):
             return

@@ -1,4 +1,5 @@
-"""Places replicas in stripes: over racks, over machines, and over the brokers of a machine.
+"""Chooses the brokers for new replicas. Spreads the replicas over racks, over machines, and over the brokers of a
+machine.
 
 The partitions of one request go through the racks in round-robin order, and within each rack through its brokers. Both
 start at a random position. This spreads the replicas of each partition, and also the partitions themselves. The first
@@ -11,9 +12,9 @@ second replica of a partition only if every other machine has one. That includes
 assignment outlasts a restart. If each machine has one broker, and either all or no brokers have a rack, replicas are
 placed as by Apache Kafka.
 
-Brokers whose disks are full take no replicas if the others span as many racks and machines as a partition can use.
-Otherwise they get their share of replicas, because the assignment will outlast the full disk, but are not made
-preferred leaders.
+Brokers with full disks get no replicas, provided that the remaining brokers span as many racks and machines as a
+partition can use. Otherwise the full brokers get their share of replicas, because the assignment will outlast the full
+disk, but are not made preferred leaders.
 
 A cluster that enforces a minimum number of replicas must be able to create topics during a restart too. In such a
 cluster, a broker that is shutting down is treated as fenced, and so can take replicas.
@@ -47,7 +48,8 @@ T = TypeVar("T")
 class ReplicaPlacer:
     """Places the replicas of new partitions.
 
-    One placer is used for all topics of a request, so that together they are spread evenly too.
+    One placer is used for all topics of a request, so that the replicas are also spread evenly across these topics as a
+    whole.
     """
 
     def __init__(
@@ -106,8 +108,8 @@ class ReplicaPlacer:
         )
 
     def _spread(self, brokers: Iterable[BrokerRegistration], replication_factor: int) -> list[int]:
-        """Returns over how many [brokers, machines, racks] one partition's replicas can be spread, using only
-        `brokers`.
+        """Returns the greatest number of [brokers, machines, racks] that one partition's replicas can cover if only
+        `brokers` are used.
 
         For example, four brokers on two machines in one rack give [3, 2, 1] for a replication factor of 3.
         """
@@ -117,7 +119,8 @@ class ReplicaPlacer:
 
 
 def replication_error(replication_factor: int, reason: str) -> ApiError:
-    """Returns the error for too few brokers. It begins like Kafka's message, which programs look for."""
+    """Returns the error for too few brokers. The error message begins like Kafka's, because programs search for that
+    text."""
     return ApiError(
         ErrorCode.INVALID_REPLICATION_FACTOR,
         f"Unable to replicate the partition {replication_factor} time(s): {reason}.",
@@ -127,8 +130,8 @@ def replication_error(replication_factor: int, reason: str) -> ApiError:
 def default_directory(cluster: ClusterImage, broker_id: int, *, has_directory_ids: bool) -> Uuid:
     """Returns the log directory id to store in the metadata for a new replica on this broker.
 
-    If the broker has exactly one log directory, this is its id. Otherwise it is a placeholder, and the broker later
-    reports which directory it has chosen.
+    If the broker has exactly one log directory, the result is that directory's id. Otherwise the result is a
+    placeholder, and the broker later reports which directory it has chosen.
     """
     broker = cluster.brokers.get(broker_id)
     if not has_directory_ids:
@@ -157,7 +160,8 @@ class _Broker(NamedTuple):
 
 
 class _Brokers:
-    """A ring of brokers, ordered so that machines alternate. Its starting point advances by one in each round."""
+    """A circular list of brokers for round-robin placement, ordered so that their machines alternate. In each round of
+    placement, the search starts one broker further on."""
 
     def __init__(self, brokers: list[_Broker], random: Random) -> None:
         self._ring = _interleave_machines(sorted(brokers, key=lambda broker: broker.id))
@@ -165,7 +169,8 @@ class _Brokers:
         self._offset = random.randrange(0, len(brokers)) if brokers else 0
 
     def next(self, round_number: int, chosen: Sequence[_Broker], per_machine: int) -> _Broker | None:
-        """Returns the next broker that is not chosen yet, and whose machine has fewer than `per_machine` replicas."""
+        """Returns the broker for a partition's next replica, or None if no broker qualifies. Skips the brokers in
+        `chosen`, and machines that already have `per_machine` replicas of the partition."""
         if not self._ring:
             return None
         if self._round != round_number:

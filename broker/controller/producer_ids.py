@@ -1,5 +1,5 @@
-"""Allocates blocks of producer ids to brokers. A block's record is committed before any of its ids is used, so no id is
-issued twice.
+"""Allocates blocks of producer ids to brokers. The metadata record that allocates a block is committed before any id
+from the block is used, so no id is issued twice.
 
 Counterpart: ProducerIdControlManager (KIP-730).
 """

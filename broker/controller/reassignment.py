@@ -120,7 +120,7 @@ def _check_replication_factor(partition: PartitionRegistration, wanted: int) -> 
 def list_partition_reassignments(
     image: MetadataImage, request: ListPartitionReassignmentsRequest
 ) -> Steps[ListPartitionReassignmentsResponse]:
-    """Lists the reassignments of the committed image."""
+    """Handles ListPartitionReassignments: lists the ongoing reassignments in the committed metadata."""
     response = ListPartitionReassignmentsResponse(error_message=None)
     wanted: Iterable[tuple[TopicImage, Iterable[int]]]
     if request.topics is None:

@@ -1,8 +1,8 @@
-"""Keeps a machine that has been replaced from taking its broker id back.
+"""Prevents a replaced machine from registering again with its old broker id.
 
 A broker that registers with none of its previous log directories has replaced a machine or its disks. Its registration
-then lists those directories, until the broker is unregistered. Without that list, the old machine could register with
-its outdated logs whenever its replacement restarts, and lock the replacement out. Apache Kafka allows that.
+then lists the previous directories, until the broker is unregistered. Without that list, the old machine could register
+with its outdated logs whenever its replacement restarts, and lock the replacement out. Apache Kafka allows that.
 """
 
 from __future__ import annotations

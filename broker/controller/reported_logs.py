@@ -1,6 +1,6 @@
 """Keeps the log end offsets that brokers report in heartbeats, for electing the replica with the longest log.
 
-They are kept only in memory, because each heartbeat repeats them.
+The offsets are kept only in memory, because each heartbeat repeats them.
 """
 
 from __future__ import annotations
@@ -33,7 +33,8 @@ class ReportedLogs:
             current[key] = report, known[key][1] if key in known else now_s
 
     def find(self, key: _Key) -> tuple[dict[int, LogReport], float]:
-        """Returns a partition's log reports by broker id, and the seconds since the first report arrived."""
+        """Returns two things for a partition: each broker's report of where its log ends, by broker id, and the seconds
+        since the first of these reports arrived."""
         found = {broker_id: logs[key] for broker_id, logs in self._by_broker.items() if key in logs}
         now_s = self._clock.monotonic()
         first_s = min((since_s for _, since_s in found.values()), default=now_s)

@@ -1,8 +1,9 @@
-"""The entry point to this process's controller, for its listener and for a broker in the same process.
+"""The entry point to this process's controller. Requests come from the controller listener, or from a broker in the
+same process.
 
 Every request for the controller or Raft passes here with its sender, and is authorized here if there is an authorizer.
-Requests about the quorum itself go to Raft, all others to the controller. Their changes go to the audit log.
-Counterpart: ControllerApis.
+Requests about the quorum itself go to Raft, all others to the controller. The changes that requests make go to the
+audit log. Counterpart: ControllerApis.
 """
 
 from __future__ import annotations
@@ -34,8 +35,8 @@ HANDLED_BY_RAFT: Final = frozenset({apis.DESCRIBE_QUORUM, apis.ADD_RAFT_VOTER, a
 CHANGES_OF_ACLS: Final = frozenset({apis.CREATE_ACLS, apis.DELETE_ACLS})
 """The APIs that change ACLs. A node without an authorizer rejects them."""
 _CHARGED: Final[dict[int | None, int]] = {apis.CREATE_TOPICS: 6, apis.DELETE_TOPICS: 5, apis.CREATE_PARTITIONS: 3}
-"""The APIs that count against the controller mutation quota, each with the first version in which a request over the
-quota is rejected. Older clients are throttled instead.
+"""The APIs that count against the controller mutation quota, by API key. Each value is the first request version that
+is rejected when the quota is exceeded. Requests of older versions are throttled instead.
 """
 
 
@@ -117,7 +118,7 @@ class ControllerRequests:
         origin: Origin,
         connection: MonitoredConnection,
     ) -> asyncio.Future[Message]:
-        """Handles a broker's heartbeat, and from then on monitors its connection to detect the broker's death."""
+        """Handles a broker's heartbeat, and from then on monitors `connection` to detect that the broker has died."""
         try:
             self._check(request, origin)
         except ApiError as error:
@@ -127,8 +128,8 @@ class ControllerRequests:
         return self._controller.handle(request, version, origin.principal)
 
     def handle_raft(self, request: Message, version: int, origin: Origin) -> asyncio.Future[Message]:
-        """Authorizes a request and passes it to Raft. If this node is not the leader, the response carries the
-        error.
+        """Authorizes a request and passes it to Raft. If this node is not the quorum leader, the future does not fail.
+        Its response has an error code instead.
         """
         key = request.SPEC.key
         assert key is not None

@@ -1,7 +1,7 @@
 """Turns AlterUserScramCredentials requests into records.
 
-The client sends the salted password; only the keys that verify it are stored. Each user has its own result, and may be
-altered only once per request. Counterpart: ScramControlManager (KIP-554, KIP-631).
+The client sends the salted password; the controller stores only the derived keys that verify a login. Each user has its
+own result, and may be altered only once per request. Counterpart: ScramControlManager (KIP-554, KIP-631).
 """
 
 from __future__ import annotations

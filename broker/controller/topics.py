@@ -1,11 +1,11 @@
 """Creating and deleting topics, and adding partitions.
 
-Each topic has its own error. The records of all successful topics form one atomic batch. Names are checked against the
-speculative image, so two creations in flight cannot both pass.
+Each topic succeeds or fails on its own. The records of all successful topics form one atomic batch. Names are checked
+against the speculative image, so two creations in flight cannot both pass.
 
-Many frameworks ask for one replica by default. So an application's topic gets `barnabas.topic.min.replicas` if it asks
-for fewer. A request is never rejected because this minimum cannot be met: the application worked before the cluster
-grew, and must keep working.
+Many frameworks ask for one replica by default. So if an application asks for fewer replicas than
+`barnabas.topic.min.replicas`, its topic gets that minimum. If the minimum cannot be met, the request still succeeds:
+the application worked before the cluster grew, and must keep working.
 
 Counterpart: ReplicationControlManager and the topic handlers of ControllerApis (KIP-4, KIP-195, KIP-464, KIP-516,
 KIP-525).
@@ -160,8 +160,9 @@ def _create_topic(
 def _check_new_name(view: ControllerView, name: str, folders: Mapping[str, str] | None) -> None:
     """Raises ApiError unless a new topic may have this name.
 
-    `folders` is None unless the file system is case-insensitive. It then maps the lowercase names of the existing
-    topics to their real names, to detect that `Orders` would share folders with `orders`.
+    On a case-insensitive file system, `folders` maps the lowercase name of each existing topic to its real name.
+    Elsewhere `folders` is None. The map is used to detect, for example, that `Orders` would share folders with
+    `orders`.
     """
     if name == CLUSTER_METADATA_TOPIC:
         raise ApiError(ErrorCode.INVALID_REQUEST, f"{name} is the cluster's own log and cannot be created.")
@@ -289,7 +290,8 @@ def _place(
 
 
 def _new_partition(view: ControllerView, replicas: Sequence[int]) -> PartitionRegistration | None:
-    """Returns a new partition with the active replicas as its ISR, led by the first of them; None if none is active."""
+    """Returns the initial state of a new partition. The replicas on active brokers form the ISR, and the first of them
+    leads. Returns None if no replica is on an active broker."""
     cluster = view.image.cluster
     isr = tuple(broker_id for broker_id in replicas if cluster.is_active(broker_id))
     if not isr:
@@ -320,7 +322,8 @@ def _partition_records(
 
 
 class _ResponseConfigs:
-    """The configurations of new topics for the response, built once for all topics with the same settings."""
+    """Builds the topic configurations that a CreateTopics response lists. Topics with the same settings share one
+    result."""
 
     def __init__(self, view: ControllerView) -> None:
         self._view = view

@@ -54,7 +54,7 @@ class EffectiveConfig(NamedTuple):
 
 
 class ListRules(Protocol):
-    """The rules needed to append values to a list key and to subtract them."""
+    """The configuration rules that the APPEND and SUBTRACT operations need, for settings whose values are lists."""
 
     def is_list(self, resource_type: int, key: str) -> bool: ...
 
@@ -67,7 +67,8 @@ class ConfigRules(ListRules, Protocol):
     def inherited_value(
         self, resource: ConfigResource, key: str, broker: Mapping[str, str], cluster: Mapping[str, str]
     ) -> str | None:
-        """Returns the value that a resource has while it does not set the key. None stands for the built-in default."""
+        """Returns the value that a topic or broker inherits if it does not set `key` itself. None stands for the
+        built-in default."""
         ...
 
     def validate(
@@ -78,8 +79,8 @@ class ConfigRules(ListRules, Protocol):
         broker: Mapping[str, str],
         cluster: Mapping[str, str],
     ) -> None:
-        """Raises ApiError if the resource's name is invalid, or any key or value in `config`, its complete new
-        configuration.
+        """Validates `config`, the complete new configuration of a resource. Raises ApiError if a key, a value or the
+        resource's name is invalid.
 
         `broker` and `cluster` are the dynamic settings that a topic inherits.
         """
@@ -130,14 +131,16 @@ class ControllerView(NamedTuple):
     rules: ConfigRules
     settings: ControllerSettings
     full_directories: Mapping[int, Set[Uuid]] = {}
-    """The log directories that each broker reported as full in its last heartbeat. They are not in the metadata."""
+    """The log directories that each broker reported as full in its last heartbeat, by broker id. The metadata log does
+    not record which directories are full."""
     silent_brokers: Set[int] = frozenset()
     """The unfenced brokers that may be dead: this controller has had no heartbeat from them, or their connection
     broke.
     """
     reported_logs: ReportedLogs | None = None
     demoted_brokers: Mapping[int, float] = {}
-    """The brokers that are impaired or were recently, with the time of their last symptom."""
+    """The brokers that are or recently were impaired (by a hung disk or a blocked port). Maps each broker id to the
+    time when a health report last showed a sign of the fault."""
 
     def is_full(self, partition: PartitionRegistration, broker_id: int) -> bool:
         """Whether the broker's replica is on a full disk."""
@@ -147,8 +150,9 @@ class ControllerView(NamedTuple):
     def rank_as_leader(self, partition: PartitionRegistration, broker_id: int) -> tuple[bool, float]:
         """Returns a sort key for choosing a partition's leader; lower is better.
 
-        Healthy replicas come first. Next are replicas on brokers that were recently impaired, those longest without
-        symptoms first. Replicas on full disks come last.
+        Healthy replicas come first. Next are replicas on brokers that were recently impaired (by a hung disk or a
+        blocked port). Among these, the broker that has been healthy for longest ranks best. Replicas on full disks come
+        last.
         """
         return self.is_full(partition, broker_id), self.demoted_brokers.get(broker_id, -math.inf)
 
@@ -196,7 +200,8 @@ class ControllerResult(NamedTuple, Generic[Response_co]):
 
 
 class ActiveController(Protocol):
-    """The interface of the controller for its own components."""
+    """The part of the controller that its own components, such as the broker sessions and the periodic tasks, may
+    use."""
 
     @property
     def is_active(self) -> bool: ...
@@ -207,14 +212,14 @@ class ActiveController(Protocol):
     def resign(self) -> None: ...
 
     def do(self, steps: Steps[None]) -> None:
-        """Queues an operation on the controller's event queue. It may raise ApiError, and is dropped if the controller
-        stops being active.
+        """Queues an operation on the controller's event queue. The operation may raise ApiError. It is dropped if the
+        controller stops being active.
         """
         ...
 
     def append(self, outcome: ControllerResult[Any], reason: str) -> Steps[int]:
-        """Appends the records and returns the offset of the last. Call this only within work passed to `do`. `reason`
-        is for logging."""
+        """Appends the records of `outcome` to the metadata log, and returns the offset of the last one. Call this only
+        from an operation that was queued with `do`. `reason` is for logging."""
         ...
 
 

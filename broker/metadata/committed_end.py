@@ -6,10 +6,10 @@ Every record below the bound is committed, and synced on this disk. So damage be
 write (`log_damage.py`), and a leader that lacks such a record has a diverged metadata log
 (`raft/committed_records.py`).
 
-The file is overwritten in place. It is synced when the log is closed, and in a cluster in the background after each
-change of the metadata, so that a snapshot of the disk has it. A power failure leaves an older bound, which is still
-true, or a wrong checksum, which means no bound. The file is in the log's folder, so it is removed together with the
-log.
+The file is overwritten in place. It is synced when the log is closed. In a cluster, it is also synced in the background
+after each metadata change, so that a snapshot of the disk includes it. A power failure leaves an older bound, which is
+still true, or a wrong checksum, which means no bound. The file is in the log's folder, so it is removed together with
+the log.
 
 Apache Kafka and releases before 0.4.0 can truncate the log without updating the file. The records that they append
 afterwards have another epoch, and the bound is then ignored.
@@ -64,8 +64,8 @@ def _encode(end: OffsetAndEpoch) -> bytes:
 class CommittedEndFile:
     """Writes the file with the lower bound of the committed metadata offset.
 
-    Write errors are only logged. They leave an older bound in the file, which is still correct, and a failing disk is
-    reported by the metadata log itself.
+    Write errors are only logged. That is safe, because the older bound that stays in the file is still correct. The
+    metadata log itself reports a failing disk.
     """
 
     def __init__(self, files: Files, directory: str) -> None:

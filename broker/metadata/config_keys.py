@@ -13,7 +13,8 @@ HIDDEN: Final = "<hidden>"
 
 
 def is_secret(resource_type: int, name: str) -> bool:
-    """Whether a setting's value must be hidden. An unknown key counts as secret, as it may be a plug-in's password."""
+    """Whether a setting's value must be hidden. An unknown key counts as secret, because it may hold a plug-in's
+    password."""
     key = _key_of(resource_type, name)
     return key is None or key.is_sensitive
 

@@ -23,8 +23,8 @@ from protocol.ids import OffsetAndEpoch
 from raft.events import UNKNOWN_END
 
 UNSYNCED_MS_MAX: Final = 1000
-"""The longest time between the first and the last unsynced record at a power failure. It is short because a voter syncs
-every append."""
+"""The longest time span that the unsynced records at the end of the metadata log are assumed to cover when the power
+fails. The span is short because a voter syncs every append."""
 
 
 class Damage(Enum):
@@ -38,7 +38,7 @@ class Damage(Enum):
 
 
 class LaterBatches(NamedTuple):
-    """The intact batches after the first damage."""
+    """A summary of the intact batches that follow the first damaged spot in the metadata log."""
 
     end: OffsetAndEpoch
     span_ms: int
@@ -52,7 +52,8 @@ class VoterFacts(NamedTuple):
     node_id: int
     are_others_configured: bool = False
     names_other_controllers: bool = False
-    """Whether several bootstrap servers are configured for the quorum. They need not be voters."""
+    """Whether the node's configuration lists several bootstrap servers for the quorum. That suggests other voters, but
+    does not prove that they exist."""
     stored_ids: list[int] | None = None
     """The voter ids in the last readable voters record; None if there is no such record."""
     last_leader_id: int | None = None
@@ -69,7 +70,8 @@ class DamageFacts(NamedTuple):
     """The ids of the damaged snapshots that are newer than the newest intact one."""
     has_lost_segments: bool = False
     is_end_lost: bool = False
-    """Whether the last segment is gone, or the last batch has an impossible epoch."""
+    """Whether the end of the metadata log is lost: its last segment is gone, or its last batch has an impossible
+    epoch."""
     committed: OffsetAndEpoch = NO_BOUND
 
 
@@ -86,7 +88,7 @@ class Decision(NamedTuple):
     action: Action
     removes_bound: bool = False
     lost_ends: tuple[OffsetAndEpoch, ...] = ()
-    """The end offsets that the log is known to have reached before it lost records."""
+    """The end offsets (with their epochs) that the metadata log is known to have reached before it lost records."""
 
 
 def decide_repair(facts: DamageFacts) -> Decision:
@@ -136,7 +138,7 @@ def _is_recoverable(facts: DamageFacts) -> bool:
 def _may_be_unsynced(facts: DamageFacts, later: LaterBatches) -> bool:
     """Whether all intact batches after the damage may have been unsynced when the node stopped.
 
-    If so, a power failure can explain the damage before them.
+    If so, a power failure can explain the damage that precedes these batches.
     """
     if _has_other_voters(facts):
         return later.span_ms <= UNSYNCED_MS_MAX

@@ -1,8 +1,10 @@
-"""The metadata delta: records that are replayed over an image, and the next image that they make.
+"""The metadata delta: the changes that replayed records make to a metadata image. Applying the delta gives the next
+image.
 
-Replay never changes the image. The delta of a part that no record changes stays None, and `apply` reuses that part in
-the next image. A snapshot is replayed like a log; `finish_snapshot` then removes everything that it did not name. A
-record that cannot be replayed raises ValueError, which is fatal: this node no longer understands the log.
+Replay never changes the image. An image has parts, such as topics and features. If no record changes a part, that
+part's delta stays None, and `apply` reuses the part in the next image. A snapshot is replayed like a log;
+`finish_snapshot` then removes everything that it did not name. A record that cannot be replayed raises ValueError,
+which is fatal: this node no longer understands the log.
 
 Markers of metadata transactions do not come here; the loader takes them out.
 
@@ -71,7 +73,8 @@ _CONTROLLED_SHUTDOWN: Final[Mapping[int, bool | None]] = {0: None, 1: True}
 
 
 class MetadataDelta:
-    """The changes that replayed records make to a metadata image. The delta of each unchanged part is None."""
+    """The changes that replayed records make to a metadata image. There is one attribute for each part of the image,
+    such as topics or features. The attribute is None if that part is unchanged."""
 
     __slots__ = (
         "_is_known_config",
@@ -125,7 +128,8 @@ class MetadataDelta:
         return run_to_completion(self.apply_in_steps(provenance))
 
     def apply_in_steps(self, provenance: MetadataProvenance) -> Generator[None, None, MetadataImage]:
-        """Makes the next image, yielding after each topic, configuration and quota."""
+        """Returns a new metadata image with the changes applied. Yields after each topic, configuration and quota, so
+        that the caller can pause."""
         image = self.image
         next_producer_id = self.next_producer_id
         return MetadataImage(

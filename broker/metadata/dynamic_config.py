@@ -1,7 +1,8 @@
 """The effective configuration: the node's file, overridden by dynamic cluster-wide and per-broker settings.
 
-This is a publisher. When the dynamic part changes, new layers replace the old ones, and listeners are called in
-registration order. Topic settings are not kept here: callers resolve a topic's overrides against the layers.
+The file and the two kinds of dynamic settings are called layers. This is a metadata publisher: when a dynamic setting
+changes, it replaces the layers, and calls its listeners in the order in which they were registered. Topic settings are
+not kept here. Callers apply a topic's own settings on top of the layers.
 
 Counterpart: DynamicBrokerConfig (KIP-226), DynamicConfigPublisher.
 """
@@ -40,14 +41,14 @@ class DynamicConfig:
         self._check_stores = check_stores
         self.layers = ConfigLayers(static)
         self.safeguards = Safeguards()
-        """The node's list of active data safeguards (`broker/environment/safeguards.py`). It is created here because
-        the first safeguard that can become active is the one for unusable settings."""
+        """The node's list of active safeguards, such as paused retention (`broker/environment/safeguards.py`). It is
+        created here because the first safeguard that can become active is the one for unusable settings."""
         self._own = ConfigResource(ResourceType.BROKER, str(static.node_id))
         self._listeners: list[Listener] = []
         self._unknown: set[str] = set()
         self._unusable: dict[str, dict[str, str]] = {}
-        """The unusable settings that have already been reported, by topic name. The cluster's and this broker's
-        settings are under the empty string."""
+        """The unusable settings that have already been reported, by topic name. The empty string is the key for
+        cluster-wide settings and for this broker's settings."""
         self._warned_min_isr: int | None = None
         self._report_pause()
 

@@ -23,8 +23,8 @@ Each node checks that the epochs were raised. `fsck` treats a much larger jump a
 
 
 class HistoryChoice(msgspec.Struct, frozen=True):
-    """The file content with which `barnabas keep-history` tells a node whose metadata to keep, after the metadata of
-    the nodes has diverged.
+    """The operator's choice of which node's metadata to keep, after the nodes' metadata logs have diverged.
+    `barnabas keep-history` writes the choice to a file on the node.
 
     The node's next start moves the rejected logs out of the way, and then deletes the file.
     """
@@ -34,19 +34,21 @@ class HistoryChoice(msgspec.Struct, frozen=True):
     the metadata that it keeps (`protocol/extensions/histories.py`). So metadata with fewer runs is not the operator's
     choice, and the node rejects it."""
     raft_epoch_min: int
-    """The lowest Raft epoch that a candidate's log must have to get this node's vote."""
+    """This node votes only for a candidate whose log has reached at least this Raft epoch."""
     discarded_folder: str | None = None
-    """The folder to which this node's metadata log is renamed; None if its log is the one that is kept."""
+    """The folder to which this node's metadata log is moved, if the operator has chosen to keep another node's
+    metadata. None if this node's metadata is kept."""
     awaited_id: int | None = None
-    """The id of the node whose metadata is kept, or None if that is this node. No quorum leader is elected until that
-    node takes part."""
+    """The id of the node whose metadata the operator has chosen to keep. No quorum leader is elected until the chosen
+    node takes part. The value is None on the chosen node itself."""
     awaited_addresses: dict[str, tuple[str, int]] = {}
-    """The host and port of the chosen node's controller, by listener name, as far as this node knows them."""
+    """The known controller addresses of the node whose metadata the operator has chosen to keep. Maps a listener name
+    to a (host, port)."""
 
 
 def read_choice(files: ReadableFiles, log_dir: str) -> HistoryChoice | None:
-    """Reads the stored choice of a metadata history; None if there is none. Raises DecodeError if the file is
-    damaged.
+    """Reads the file in which `barnabas keep-history` has recorded which node's metadata to keep. Returns None if there
+    is no such file. Raises DecodeError if the file is damaged.
     """
     path = f"{log_dir}/{HISTORY_CHOICE}"
     if not files.exists(path):
@@ -72,7 +74,7 @@ def find_kept_batch(files: ReadableFiles, log_dir: str, offset: int) -> tuple[in
     """Looks up `offset` in the copy of the metadata log that `barnabas keep-history` has saved. Returns the (epoch,
     timestamp) of the batch there, or None if there is none.
 
-    The cluster uses the result to prove that the backup was made from the metadata that the operator kept.
+    The result is used to prove that the cluster's backup was made from the metadata that the operator kept.
     """
     path = f"{log_dir}/{KEPT_METADATA}"
     if files.exists(path):

@@ -19,7 +19,7 @@ from protocol.records.control import ControlRecordType, decode_control_key
 def is_idle_end(batches: Iterable[RecordBatch], offset: int, end_offset: int) -> bool:
     """Whether the records from `offset` to `end_offset` are all readable, and leave the metadata unchanged.
 
-    Only NoOpRecords and Raft's leader changes leave it unchanged. `batches` may begin before `offset`.
+    Only NoOpRecords and Raft's leader changes leave the metadata unchanged. `batches` may begin before `offset`.
     """
     with suppress(ApiError, DecodeError, OSError):
         for batch in batches:

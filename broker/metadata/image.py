@@ -66,8 +66,8 @@ class MetadataProvenance(msgspec.Struct, frozen=True):
 
 
 class FeaturesImage(msgspec.Struct, frozen=True):
-    """The finalized feature levels. `finalized` holds those above 0, except metadata.version, which has its own field,
-    and kraft.version, which Raft keeps.
+    """The cluster's finalized feature levels. `finalized` holds the levels above 0, with two exceptions:
+    metadata.version has its own field, and Raft keeps kraft.version.
     """
 
     metadata_version_level: int | None = None
@@ -117,10 +117,11 @@ class TopicsImage(msgspec.Struct, frozen=True):
     by_name: Mapping[str, TopicImage] = {}
     by_id: Mapping[Uuid, TopicImage] = {}
     deleted_epochs: Mapping[str, int] = {}
-    """The highest leader epoch of each recently deleted topic, oldest deletion first."""
+    """The highest leader epoch of each recently deleted topic, by topic name. The oldest deletion comes first."""
 
     def first_leader_epoch(self, name: str) -> int:
-        """Returns the initial leader epoch for a new partition: above all epochs of a deleted topic with the same name.
+        """Returns the initial leader epoch for a new partition of the topic `name`. This is normally 0. If a topic with
+        that name was deleted, it is above all epochs of the deleted topic.
 
         Running clients remember epochs by topic name. If the epoch started at 0 again, as in Apache Kafka, librdkafka
         would ignore the metadata as outdated. A higher epoch also makes consumers validate their old positions
@@ -130,7 +131,7 @@ class TopicsImage(msgspec.Struct, frozen=True):
 
     def has_raised_epochs(self, name: str) -> bool:
         """Whether the topic was recreated with leader epochs above those of its deleted predecessor. Apache Kafka's
-        controller would have started them at 0.
+        controller would have started the epochs at 0 again.
         """
         topic, first = self.by_name.get(name), self.first_leader_epoch(name)
         return topic is not None and all(0 < first <= each.leader_epoch for each in topic.partitions.values())
@@ -203,7 +204,7 @@ class ScramCredential(NamedTuple):
 
 
 class ScramImage(msgspec.Struct, frozen=True):
-    """The credentials by (mechanism, user name)."""
+    """The SCRAM credentials in the cluster's metadata, by (mechanism, user name)."""
 
     credentials: Mapping[tuple[int, str], ScramCredential] = {}
 

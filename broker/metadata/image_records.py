@@ -1,7 +1,9 @@
-"""Writes an image as records: the content of a snapshot, and of the first delta that a new publisher gets.
+"""Converts a metadata image to records. The records are used to write a snapshot, and to build the first delta that a
+new metadata publisher gets.
 
-Records have the versions that belong to the image's own metadata.version. That record comes first, because a reader may
-need it to decode the others. `image_records` is a generator, because a snapshot of many topics is written in slices.
+Records have the versions that belong to the image's own metadata.version. The record that sets metadata.version comes
+first, because a reader may need it to decode the others. `image_records` is a generator, because a snapshot of many
+topics is written in slices.
 
 Counterpart: the write methods of MetadataImage's parts.
 """

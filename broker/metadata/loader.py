@@ -1,9 +1,10 @@
-"""The loader makes images of committed batches and snapshots, and hands them to the publishers in order.
+"""The loader replays committed batches and snapshots into metadata images. It passes each new image to the publishers
+(the components that act on metadata), in a fixed order.
 
 Batches are queued and replayed in slices of a few milliseconds. At the end of a slice, unless a metadata transaction is
 open, all that was replayed becomes the next image and goes to the publishers. So one published image may include many
-new batches, and no published image holds half a batch or half a transaction. Nothing is published until the log, as it
-was found at the start, has been replayed. The first delta that a publisher receives is relative to an empty image.
+new batches, and no published image holds half a batch or half a transaction. Nothing is published until all records
+that the log had at startup have been replayed. The first delta that a publisher receives is relative to an empty image.
 
     Begin ... End     one publish             Begin ... Abort     the records in between are dropped
 
@@ -68,7 +69,8 @@ class LoadedSnapshot(Protocol):
 
 
 Step: TypeAlias = LongWork | None
-"""What the loader yields when it pauses: a publisher's work to await, or None at the end of a time slice."""
+"""The value that the metadata loader's generators yield when they pause. It is either a publisher's long-running work,
+which must be awaited, or None if the time slice has ended."""
 
 
 class MetadataLoader:
@@ -109,8 +111,8 @@ class MetadataLoader:
 
     @property
     def image(self) -> MetadataImage:
-        """The image of all records replayed so far, except an open transaction. During the initial load it is ahead of
-        what the publishers have seen.
+        """The metadata image with all records replayed so far, except those of an open metadata transaction. At
+        startup, this image is ahead of what the publishers have seen.
         """
         if self._position == self._image.provenance:
             return self._image
@@ -118,7 +120,7 @@ class MetadataLoader:
 
     @property
     def features(self) -> FeaturesImage:
-        """The features of `image`, without the cost of making the image."""
+        """The feature levels as the `image` property would show them, without the cost of building that image."""
         changes = self._delta.features_delta
         return self._image.features if changes is None else changes.apply()
 
@@ -145,7 +147,8 @@ class MetadataLoader:
 
     @property
     def is_at_rest(self) -> bool:
-        """Whether all received batches are replayed and, unless a transaction is open, published."""
+        """Whether the loader is idle: it has replayed all batches that it has received. Their changes are also
+        published, unless a metadata transaction is still open."""
         return not self._is_working
 
     @property
@@ -154,8 +157,9 @@ class MetadataLoader:
         return self._transaction_offset
 
     def install(self, *publishers: Publisher) -> None:
-        """Appends publishers, which receive all further changes in this order. Publishers installed in the same loop
-        iteration get their first publish together."""
+        """Adds metadata publishers after the existing ones. Each metadata change is passed to the publishers in this
+        order. Publishers that are installed in the same iteration of the event loop receive their first image together.
+        """
         self._new_publishers += publishers
         asyncio.get_running_loop().call_soon(self._work)
 
@@ -167,7 +171,7 @@ class MetadataLoader:
         """Registers a listener that is called with the leader id and epoch when the quorum leader changes.
 
         Leader changes and committed batches are delivered in log order. So when a listener hears that this node was
-        elected, the loader has received all earlier commits. It may not have replayed them yet.
+        elected, the loader has received all earlier commits. The loader may not have replayed them yet.
         """
         self._leader_listeners.append(listener)
 
@@ -208,7 +212,8 @@ class MetadataLoader:
             self._rest()
 
     async def _continue_in_slices(self, step: Step, steps: Iterator[Step]) -> None:
-        """Does the rest of the work in slices, and lets other tasks run in between."""
+        """Finishes replaying and publishing the queued metadata, in short time slices. Other tasks run between the
+        slices."""
         try:
             for each in chain((step,), steps):
                 await (asyncio.sleep(0) if each is None else each())
@@ -344,7 +349,8 @@ class MetadataLoader:
         return self._delta.features_delta is not None  # The bootstrap records have been replayed.
 
     def _initialize(self) -> Iterator[Step]:
-        """Gives the whole image to publishers that were installed after the first publish."""
+        """Passes the complete metadata image to publishers that were installed late, after the first image had been
+        published."""
         delta = MetadataDelta(EMPTY_IMAGE, self._is_known_config)
         for record, _ in image_records(self._image):
             delta.replay(record)

@@ -1,10 +1,10 @@
 """Deals with damage in the metadata log and its snapshots, before the log is opened.
 
-It reads the files, lets `damage_rules.py` decide, and only then changes them.
+This module reads the files, lets `damage_rules.py` decide what to do, and only then changes any file.
 
-If a voter has lost records, the quorum may have counted on its acknowledgement of them. Until it has fetched them
-again, it votes as if its log still reached its former end offset, and does not stand for election. Apache Kafka cuts
-the log at the damage, and votes at once.
+If a voter has lost records, the quorum may have counted on its acknowledgement of them. Until the voter has fetched
+these records again, it votes as if its log still reached its former end offset, and does not stand for election. Apache
+Kafka cuts the log at the damage, and votes at once.
 """
 
 from __future__ import annotations
@@ -61,10 +61,11 @@ def set_damage_aside(
     """Checks the metadata log at startup, and moves damaged files out of the way. Raises CorruptLogError if no other
     controller has the damaged records.
 
-    Returns the end that the log had before it lost records, now or at an earlier start. Returns None if it lost none.
+    If the log has lost records, at this start or an earlier one, the result is the log's end offset and epoch before
+    that loss. Otherwise the result is None.
 
-    `has_other_voters` says whether the configuration names other voters. `names_other_controllers` says whether it
-    lists several bootstrap servers for the quorum.
+    `has_other_voters` says whether the configuration names other voters. `names_other_controllers` says whether the
+    configuration lists several bootstrap servers for the quorum.
     """
     if files.is_dir(f"{log_dir}/{METADATA_TOPIC_PARTITION}"):
         _MetadataFiles(files, log_dir).repair(VoterFacts(node_id, has_other_voters, names_other_controllers))
@@ -109,7 +110,7 @@ class _IntactEnd(NamedTuple):
 
 
 class _Snapshots(NamedTuple):
-    """The newest intact snapshot, and the damaged ones after it."""
+    """The newest intact metadata snapshot, and any newer snapshots, which are damaged."""
 
     intact: OffsetAndEpoch
     control_records: list[ControlRecord]
@@ -159,8 +160,8 @@ class _MetadataFiles:
     def _gather_facts(
         self, voters: VoterFacts, snapshots: _Snapshots, needed: list[int], names: list[str]
     ) -> DamageFacts | None:
-        """Collects the facts about damage for `decide_repair`. Returns None if nothing is damaged, which spares an
-        ordinary start a second pass over the log.
+        """Collects the facts about damage for `decide_repair`. Returns None if nothing is damaged, so that an ordinary
+        start does not read the log a second time.
         """
         start = snapshots.intact
         end = self._find_intact_end(needed, start.offset)
@@ -200,7 +201,7 @@ class _MetadataFiles:
 
     def _find_redundant_damage(self, snapshot_id: OffsetAndEpoch, covered: list[int], needed: list[int]) -> list[str]:
         """Returns the names of damaged files that can be removed without losing metadata, such as segments that a
-        snapshot covers. They must be removed, because opening the log would read them."""
+        snapshot covers. These files cannot simply stay, because opening the log would read them."""
         names = []
         if self._is_topic_id_damaged():
             names.append(PARTITION_METADATA)  # The id is a constant, so opening the log writes it again.

@@ -29,10 +29,11 @@ from protocol.internal_topics import INTERNAL_TOPICS
 logger = logging.getLogger(__name__)
 
 RECENT_MS: Final = 86_400_000
-"""How long a data loss counts as recent. During this time, the resulting corrections are reported, and clients may
-still hold positions from before the loss."""
+"""How long a partition's data loss counts as recent. During this time, the node reports what it has corrected as a
+result, such as committed offsets that were moved back. Also, clients may still hold positions from before the loss."""
 LOG_DELAY_S: Final = 3.0
-"""How long corrections are collected before they are logged together in one line."""
+"""How long the node collects its corrections after a data loss (such as committed offsets that were moved back), before
+it logs them together in one line."""
 NAMED_MAX: Final = 3
 NAME_LENGTH_MAX: Final = 300
 
@@ -55,7 +56,7 @@ class Losses:
         self._clock = clock
         self.by_topic: dict[str, dict[int, tuple[Loss, ...]]] = {}
         self.latest_ms = -1
-        """The time of the latest loss."""
+        """The time of the latest possible data loss in any partition, or -1 if there is none."""
         self.listeners: list[Callable[[Set[TopicPartition]], None]] = []
         self._counts: Counter[Adjustment] = Counter()
         self._examples: dict[Adjustment, list[str]] = {}
@@ -63,16 +64,16 @@ class Losses:
         self._timer: asyncio.TimerHandle | None = None
 
     def of(self, topic: str, partition: int) -> tuple[Loss, ...]:
-        """Returns the losses of a partition, the oldest first."""
+        """Returns the possible data losses that the metadata records for a partition, oldest first."""
         partitions = self.by_topic.get(topic)
         return partitions.get(partition, ()) if partitions else ()
 
     def choose_commit_time(self, now_ms: int) -> int:
         """Returns the timestamp to store with an offset commit: `now_ms`, but always later than every known data loss.
 
-        After a loss, coordinators move back the offsets that were committed before it, and recognize them by their
-        timestamps. If this node's clock is behind the controller's, a new commit with the plain `now_ms` could be moved
-        back by mistake.
+        After a loss, coordinators move back the offsets that were committed before it, and recognize these offsets by
+        their commit timestamps. If this node's clock is behind the controller's, a new commit with the plain `now_ms`
+        could be moved back by mistake.
         """
         return max(now_ms, self.latest_ms + 1)
 

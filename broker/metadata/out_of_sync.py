@@ -1,6 +1,7 @@
 """Tracks the highest number of out-of-sync replicas between two samples of the console's time series.
 
-This is a publisher, so it also sees an outage that begins and ends between the samples.
+This is a metadata publisher, which sees every change. So it also notices an outage that begins and ends between the
+samples.
 """
 
 from __future__ import annotations

@@ -1,4 +1,5 @@
-"""The changes of four parts of an image: features, brokers and controllers, configurations, and client quotas."""
+"""The deltas (pending changes) for four parts of a metadata image: features, brokers and controllers, configurations,
+and client quotas."""
 
 from __future__ import annotations
 
@@ -23,7 +24,8 @@ Value = TypeVar("Value")
 
 
 class MapDelta(Generic[Key, Value]):
-    """Changes to an immutable mapping. `changes` has the new value of each key that was set, or None if removed."""
+    """Changes to an immutable mapping. `changes` has the new value of each key that was set, and None for each key that
+    was removed."""
 
     __slots__ = ("base", "changes")
 
@@ -46,7 +48,7 @@ class MapDelta(Generic[Key, Value]):
             self.changes.setdefault(key, None)
 
     def apply(self) -> Mapping[Key, Value]:
-        """Returns the mapping after the changes, or the base itself if there are none."""
+        """Returns a new mapping with the changes applied. If there are no changes, it returns the original mapping."""
         if not self.changes:
             return self.base
         result = dict(self.base)
@@ -134,7 +136,8 @@ class ConfigsDelta:
             self._resource(resource).finish_snapshot()
 
     def apply(self) -> Generator[None, None, ConfigsImage]:
-        """Makes the image after the changes, yielding after each resource."""
+        """Returns a new image of the configurations, with the changes applied. Yields after each resource, so that the
+        caller can pause."""
         resources = dict(self.image.resources)
         for resource, delta in self.changes.items():
             config = delta.apply()
@@ -167,7 +170,8 @@ class ClientQuotasDelta:
             self._entity(entity).finish_snapshot()
 
     def apply(self) -> Generator[None, None, ClientQuotasImage]:
-        """Makes the image after the changes, yielding after each entity."""
+        """Returns a new image of the client quotas, with the changes applied. Yields after each quota entity, so that
+        the caller can pause."""
         entities = dict(self.image.entities)
         for entity, delta in self.changes.items():
             quotas = delta.apply()

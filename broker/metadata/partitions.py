@@ -67,8 +67,8 @@ class PartitionRegistration(msgspec.Struct, frozen=True, kw_only=True, gc=False)
         )
 
     def merge(self, record: PartitionChangeRecord) -> PartitionRegistration:
-        """Returns the partition with a PartitionChangeRecord applied. The record has no epochs, so they are incremented
-        here.
+        """Returns the partition with a PartitionChangeRecord applied. The record carries neither the leader epoch nor
+        the partition epoch, so this method increments them as needed.
         """
         replicas, directories = self.replicas, self.directories
         if record.replicas is not None or record.directories is not None:
@@ -145,12 +145,13 @@ class PartitionRegistration(msgspec.Struct, frozen=True, kw_only=True, gc=False)
         return len(set(self.replicas) - set(self.removing_replicas))
 
     def directory(self, broker_id: int) -> Uuid | None:
-        """Returns the directory of a replica, or None if the broker has no replica."""
+        """Returns the id of the log directory with the broker's replica, or None if the broker has no replica of this
+        partition."""
         return self.directories[self.replicas.index(broker_id)] if broker_id in self.replicas else None
 
 
 def is_valid_isr(replicas: Sequence[int], isr: Sequence[int]) -> bool:
-    """Whether the ISR has only replicas, and none of them twice."""
+    """Whether every member of `isr` is one of the partition's `replicas`, and no member is listed twice."""
     return len(set(isr)) == len(isr) and set(isr) <= set(replicas) and all(broker >= 0 for broker in isr)
 
 

@@ -40,19 +40,21 @@ class LoaderManifest(NamedTuple):
 
 
 LongWork: TypeAlias = Callable[[], Awaitable[None]]
-"""A publisher's work that takes longer than one time slice. It is a function rather than a coroutine, so that nothing
-is left unawaited if the loader closes before the work starts."""
+"""Work that a metadata publisher returns to the loader, because it is too long for one iteration of the event loop. The
+type is a function rather than a coroutine object, so that no coroutine is left unawaited if the loader closes before
+the work starts."""
 
 
 CHANGES_AT_ONCE: Final = 500
-"""The number of changes of one kind applied per loop iteration. A snapshot may have a hundred thousand."""
+"""The number of metadata changes of one kind that a publisher applies per iteration of the event loop. A snapshot may
+bring a hundred thousand changes."""
 
 
 def work_on_changes(steps: Generator[None, None, None], count: int, clock: Clock) -> LongWork | None:
     """Applies a publisher's metadata changes by running `steps`. `count` is the number of changes.
 
-    A few changes are applied at once, and the result is None. For many changes, the result is a function that applies
-    them in time slices.
+    If there are only a few changes, they are applied immediately, and the result is None. If there are many, the result
+    is a function that applies them in time slices.
     """
     if count > CHANGES_AT_ONCE:
         return lambda: in_slices(steps, clock)
@@ -71,8 +73,8 @@ class Publisher(Protocol):
 
 
 class RegistrationTracker:
-    """Makes the broker register again when the metadata.version starts to support log directory ids, if its current
-    registration has none."""
+    """Makes the broker register again after an upgrade to a metadata.version that supports log directory ids. This is
+    done only if the broker's current registration has no directory ids."""
 
     def __init__(self, node_id: int, register_again: Callable[[], None]) -> None:
         self._node_id = node_id

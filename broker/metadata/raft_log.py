@@ -9,16 +9,16 @@
       00000000000000000127-0000000003.checkpoint     a snapshot of all records below 127; .part while it is written
 
 Retention works on snapshots. While log and snapshots together are larger than `metadata.max.retention.bytes`, or the
-oldest snapshot is older than `metadata.max.retention.ms`, that snapshot is deleted, and with it the segments before the
-next one. The newest snapshot always stays.
+oldest snapshot is older than `metadata.max.retention.ms`, the oldest snapshot is deleted, together with the segments
+before the next snapshot. The newest snapshot always stays.
 
 A new snapshot also ends the active segment, which Kafka does not do. So all segments before a snapshot can be deleted
 whole. Recovery can begin at the snapshot's end offset, because the records that it covers were synced first. A snapshot
 that was fetched from the leader replaces the log. Recovery reads the whole log if it cannot tell that the log reaches
 the snapshot. That is the case until the log has new records, and for a log that Kafka wrote.
 
-At a start, snapshots from before the beginning of the log, and those that were never finished, are removed.
-Counterparts in Kafka: KafkaRaftLog, FileRawSnapshotWriter, FileRawSnapshotReader, MetadataLogConfig (KIP-630).
+Startup removes unfinished snapshots, and snapshots from before the beginning of the log. Counterparts in Kafka:
+KafkaRaftLog, FileRawSnapshotWriter, FileRawSnapshotReader, MetadataLogConfig (KIP-630).
 """
 
 from __future__ import annotations
@@ -77,8 +77,8 @@ class MetadataLogConfig(NamedTuple):
     file_delete_delay_ms: int = 60_000
 
     def log_config(self) -> LogConfig:
-        """Returns the log configuration, with retention by time and size disabled. Only snapshots move the log's
-        start.
+        """Returns the log configuration, with retention by time and size disabled. Old segments are deleted only
+        together with old snapshots.
         """
         return LogConfig(
             segment_bytes=self.segment_bytes,
@@ -91,8 +91,8 @@ class MetadataLogConfig(NamedTuple):
 
 
 class KafkaMetadataLog:
-    """The metadata log and its snapshots. Create it with `open`. It must be used from one thread; only the jobs and
-    readers that it returns may run on others.
+    """The metadata log and its snapshots. Create it with `open`. An instance must be used from a single thread. Only
+    the jobs and readers that its methods return may run on other threads.
     """
 
     def __init__(
@@ -116,7 +116,8 @@ class KafkaMetadataLog:
     def open(
         cls, files: Files, log_dir: str, config: MetadataLogConfig, *, now_ms: Callable[[], int]
     ) -> KafkaMetadataLog:
-        """Creates the log, or loads and recovers it. Waits for the disk. Raises StorageError and OSError."""
+        """Creates the metadata log, or loads and recovers an existing one. Blocks on disk I/O. Raises StorageError and
+        OSError."""
         directory = f"{log_dir}/{DIRECTORY_NAME}"
         found = find_snapshots(files, directory)
         log = Log.open(
@@ -150,8 +151,8 @@ class KafkaMetadataLog:
     def _load_committed_offset(self) -> None:
         """Loads the stored lower bound of the committed offset.
 
-        The bound is ignored if the log no longer has a record of the stored epoch just before it. That happens if
-        Apache Kafka or an old release has truncated the log.
+        The bound is stored together with the epoch of the record just before it. If the log no longer has that record
+        with that epoch, the bound is ignored. That happens if Apache Kafka or an old release has truncated the log.
         """
         offset, epoch = read_committed_end(self._log.files, self.directory)
         if offset <= self.end_offset and self.epoch_at(offset - 1) == epoch:
@@ -202,8 +203,8 @@ class KafkaMetadataLog:
         return self._log.leader_epochs.epoch_for_offset(offset)
 
     def begin_check(self) -> Callable[[], str | None]:
-        """Returns a function that reads all segments and snapshots to check them for damage, and may run on another
-        thread. The function returns a description of the first problem, or None."""
+        """Returns a function that reads all segments and snapshots to check them for damage. The function may run on
+        another thread. It returns a description of the first problem, or None if there is no damage."""
         log, snapshots, epochs = self._log, list(self._snapshots), LeaderEpochs(self._log.leader_epochs.entries)
         ends = [*(each.base_offset for each in log.segments[1:]), log.log_end_offset]
         segments = [
@@ -362,7 +363,8 @@ class KafkaMetadataLog:
         return self._timestamps[snapshot_id]
 
     def _log_bytes_between(self, start_offset: int, end_offset: int) -> int:
-        """Returns the size of the segments that are deleted if the log's start moves from one offset to the other."""
+        """Returns the size of the segments that are deleted if the log start offset moves from `start_offset` to
+        `end_offset`."""
         segments = self._log.segments
         return sum(
             segment.size
@@ -426,7 +428,7 @@ def _complete_old_indexes(log: Log) -> None:
     """Completes the index files of the closed segments.
 
     The recovery point guarantees only that batches are synced, not indexes. So after a power failure, even a segment
-    below it may have outdated index files.
+    below the recovery point may have outdated index files.
     """
     for segment in log.segments[:-1]:
         if not segment.awaits_seal:
@@ -453,7 +455,7 @@ class MetadataRange:
     """A range of the metadata log, which is read later by calling `read`.
 
     If the segment's index is in memory, the constructor already finds the range's position in the file. Otherwise
-    `read` finds it, and may block on the disk for that.
+    `read` looks up the position, and may block on the disk to do so.
     """
 
     def __init__(self, log: Log, start_offset: int, max_bytes: int, end_offset: int) -> None:

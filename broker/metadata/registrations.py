@@ -110,7 +110,8 @@ class BrokerRegistration(msgspec.Struct, frozen=True, kw_only=True):
         return record, metadata_version.register_broker_record_version
 
     def has_replaced(self, directories: Collection[Uuid]) -> bool:
-        """Whether these are the directories of an earlier machine with this broker's id."""
+        """Whether `directories` are log directories of an earlier machine with the same broker id, which this broker
+        has replaced."""
         given = set(directories)
         return given.isdisjoint(self.directories) and not given.isdisjoint(self.replaced_directories)
 
@@ -138,8 +139,8 @@ class BrokerRegistration(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def has_log_recovery(self) -> bool:
-        """Whether the broker reports its log ends for elections after a crash. Apache Kafka and older releases do
-        not.
+        """Whether the broker reports its log end offsets after a crash, so that the controller can elect the longest
+        log. Apache Kafka and older Barnabas releases do not.
         """
         return LOG_RECOVERY_FEATURE in self.supported_features
 

@@ -20,7 +20,8 @@ logger = logging.getLogger(__name__)
 
 
 def find_snapshots(files: Files, directory: str) -> list[OffsetAndEpoch]:
-    """Returns the finished snapshots, and removes those that were being written or deleted."""
+    """Returns the ids of the finished snapshots in `directory`. Also removes the files of snapshots whose writing or
+    deletion was interrupted."""
     if not files.is_dir(directory):
         return []
     found = []
@@ -86,7 +87,7 @@ class SnapshotFileWriter:
 
 
 class SnapshotFileReader:
-    """Reads a snapshot file. The file stays readable through this object even if it is deleted."""
+    """Reads a snapshot file. This object can still read the file after the file has been deleted."""
 
     def __init__(self, files: Files, directory: str, snapshot_id: OffsetAndEpoch) -> None:
         self.snapshot_id = snapshot_id

@@ -2,7 +2,7 @@
 
 This is a publisher. Once enough bytes of log were replayed since the last snapshot, or enough time has passed, it
 writes the image that was just published, in slices. The snapshot ends where the image does, so only an image that ends
-with a batch can be written. One snapshot is written at a time. Raft deletes the log that it covers.
+with a batch can be written. One snapshot is written at a time. Raft deletes the part of the log that a snapshot covers.
 
 Counterpart: SnapshotGenerator, SnapshotEmitter (KIP-630, KIP-876).
 """
@@ -72,7 +72,8 @@ class SnapshotGenerator:
             self.begin(image, reason)
 
     def begin(self, image: MetadataImage, reason: str) -> None:
-        """Starts writing a snapshot of the image, unless one is being written or the image ends within a batch."""
+        """Starts writing a snapshot of the image. Does nothing if another snapshot is being written, or if the image's
+        last record is in the middle of a batch."""
         if self._task is None and image.provenance.is_batch_aligned:
             self._reset_counters()
             logger.info("Writing a snapshot of the metadata up to offset %d: %s.", image.offset, reason)
@@ -113,7 +114,8 @@ class SnapshotGenerator:
 
 
 async def write_image(image: MetadataImage, snapshot: SnapshotFile) -> None:
-    """Writes the records of the image in slices. A snapshot that is not finished is dropped."""
+    """Writes the image to `snapshot` as records, pausing regularly so that other tasks can run. If the writing does not
+    finish, the partial snapshot is discarded."""
     records = image_records(image)
     try:
         while part := list(islice(records, RECORDS_IN_A_SLICE)):

@@ -1,7 +1,8 @@
 """The changes of topics between two images, and their effect on the replicas of one broker.
 
 `changed` holds a TopicDelta for each topic that was created or altered; `deleted_topic_ids` has the topics of the base
-image that are gone. A topic deleted and created again under its name is both: the old id deleted, the new one changed.
+image that are gone. A topic that was deleted and recreated with the same name is in both: its old id is in
+`deleted_topic_ids`, and its new id is in `changed`.
 
 Counterpart: TopicsDelta, TopicDelta, LocalReplicaChanges.
 """
@@ -23,7 +24,8 @@ from protocol.metadata.topics import (
 )
 
 DELETED_TOPICS_MAX: Final = 10_000
-"""The number of deleted topics whose last leader epoch is remembered. It is as many as one request can delete."""
+"""The maximum number of deleted topics whose last leader epoch is remembered. It equals the number of topics that one
+request can delete."""
 
 
 class PartitionInfo(NamedTuple):
@@ -49,7 +51,7 @@ class LocalReplicaChanges:
 
 
 class TopicDelta:
-    """The changes of one topic. `image` is the topic before the changes. For a new topic, it has no partitions.
+    """The changes of one topic. `image` is the topic before the changes. For a new topic, `image` has no partitions.
 
     `is_replaced_by_snapshot` means that the changes come from a snapshot that contains this existing topic. Any
     partition that is missing from the snapshot is then removed.
@@ -173,7 +175,7 @@ class TopicsDelta:
         self._topic(record.topic_id).replay_change(record)
 
     def replay_remove_topic(self, record: RemoveTopicRecord) -> str:
-        """Removes the topic, and returns its name so that its configuration can be removed."""
+        """Removes the topic. Returns the topic's name, so that the caller can remove its configuration too."""
         topic_id = record.topic_id
         self._removed.add(topic_id)
         changed = self.changed.pop(topic_id, None)
@@ -219,7 +221,8 @@ class TopicsDelta:
                 self.deleted_topic_ids[topic_id] = None
 
     def apply(self) -> Generator[None, None, TopicsImage]:
-        """Makes the image after the changes, yielding after each topic."""
+        """Returns a new image of the topics, with the changes applied. Yields after each topic, so that the caller can
+        pause."""
         if not self.changed and not self.deleted_topic_ids and self._deleted_epochs is None:
             return self.image
         by_id, by_name = dict(self.image.by_id), dict(self.image.by_name)

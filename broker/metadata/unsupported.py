@@ -1,8 +1,8 @@
 """Detects metadata that this node does not support, and refuses to run with it.
 
 There are two cases: a feature that is finalized above the level that this node supports, and ACLs on a node without an
-authorizer, which would not enforce them. The node then stops, and explains the cause and the fix. It checks before it
-writes anything, and again on every metadata change. ACLs that are created while the node is running do not stop it, so
+authorizer, which would not enforce them. The node then stops, and explains the cause and the fix. The check runs before
+the node writes anything, and again on every metadata change. A running node does not stop when ACLs are created, so
 that a cluster can be secured node by node.
 """
 
@@ -67,7 +67,7 @@ def level_refusals(features: FeaturesImage) -> list[str]:
 
 class UnsupportedMetadataPublisher:
     """A metadata publisher that stops the node, by raising UnsupportedMetadataError, if it cannot support the metadata.
-    It runs first, so that no other publisher sees such metadata.
+    This publisher runs first, so that no other publisher sees unsupported metadata.
     """
 
     def __init__(
