@@ -1,4 +1,4 @@
-"""Makes a child process of the node yield CPU and memory to the node."""
+"""Lowers the priority of a child process of the node, so that the node comes first for CPU time and memory."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import Final
 
 MEMORY_SCORE: Final = 500
-"""The `oom_score_adj` of a child process, so that the OOM killer chooses it rather than the node."""
+"""The `oom_score_adj` of a child process, so that the OOM killer chooses the child rather than the node."""
 
 
 def lower_priority(niceness: int) -> None:

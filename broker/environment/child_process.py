@@ -33,7 +33,8 @@ async def start_child_process(
 ) -> ChildProcess:
     """Starts a child process for the internal `command`. Raises OSError.
 
-    It keeps the `inherited` descriptors. `defaults` are environment variables that apply unless the node has them set.
+    The child inherits the file descriptors in `inherited`. `defaults` has environment variables for the child. Each is
+    used only if the node's own environment does not set that variable.
     """
     ours, theirs = socket.socketpair()
     with theirs:
@@ -60,7 +61,7 @@ def _spawn(
 
 
 class ChildProcess:
-    """A running child process, and the node's non-blocking end of the socket to it."""
+    """A running child process. The node exchanges messages with it over a non-blocking socket."""
 
     def __init__(self, executor: Executor, process: subprocess.Popen[bytes], channel: socket.socket) -> None:
         self.process = process
@@ -74,14 +75,15 @@ class ChildProcess:
         self.on_message: Callable[[Any], None] = self._received.put_nowait
         """Called with each message from the child. By default it queues the message for `receive`."""
         self.on_broken: Callable[[], None] = lambda: None
-        """Called when the child has closed its end, normally by exiting."""
+        """Called when the child has closed its end of the socket, normally by exiting."""
         channel.setblocking(False)
         self._loop.add_reader(channel.fileno(), self._read)
 
     def send(self, message: object, files: Sequence[File | socket.socket] = ()) -> None:
-        """Queues a message, or drops it if the channel is closed.
+        """Queues a message for sending to the child, together with the descriptors of `files`. Drops the message if the
+        socket to the child is closed.
 
-        Raises OSError if a file is closed, or if the node has no descriptor left.
+        Raises OSError if one of `files` is closed, or if the node has run out of file descriptors.
         """
         if self._is_closed:
             return
@@ -95,14 +97,15 @@ class ChildProcess:
         self._outgoing.append((memoryview(data), []))
 
     async def receive(self) -> Any:
-        """Returns the next message. Raises ConnectionError if the channel is closed and none is left."""
+        """Waits for the next message from the child, and returns it. Raises ConnectionError if the socket to the child
+        is closed and all messages have been read."""
         if (message := await self._received.get()) is _CLOSED:
             self._received.put_nowait(_CLOSED)
             raise ConnectionError("it has exited")
         return message
 
     def close(self) -> None:
-        """Closes the channel, which tells the child to exit."""
+        """Closes the socket to the child, which tells the child to exit."""
         if not self._is_closed:
             self._is_closed = True
             self._loop.remove_reader(self._socket.fileno())

@@ -1,7 +1,7 @@
 """The child process that runs log compaction for a node. `compactors.py` starts it.
 
-It imports very little, because its memory adds to the node's. It may outlive a crashed node for a moment, so a lock on
-the log's directory keeps two processes from compacting one log.
+The process imports very little, because its memory adds to the node's. If the node crashes, the process may keep
+running for a moment. So it locks the log's directory, which keeps a second process from compacting the same log.
 """
 
 from __future__ import annotations

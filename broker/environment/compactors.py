@@ -27,7 +27,7 @@ COMMAND: Final = "compact-for-node"
 
 
 class CompactionError(Exception):
-    """The compaction pass failed. Segments that it had already reported are complete."""
+    """The compaction pass failed. Any compacted segments that the pass had reported before the failure are complete."""
 
 
 class CompactorDiedError(CompactionError):
@@ -35,7 +35,7 @@ class CompactorDiedError(CompactionError):
 
 
 class CompactorUnavailableError(CompactionError):
-    """No compactor can be started, for any log."""
+    """The compaction process cannot be started. The problem is not specific to one log."""
 
 
 class Compactor(Protocol):
@@ -49,17 +49,17 @@ class Compactor(Protocol):
     async def begin(self, job: CompactionJob) -> None: ...
 
     async def report(self) -> Report:
-        """Waits for the next report of the compaction pass. The pass ends with a CompactionResult, or raises
-        CompactionError.
+        """Waits for the running compaction pass to report progress, such as a finished segment. The last report of a
+        pass is a CompactionResult. Raises CompactionError if the pass fails.
         """
         ...
 
     def limit(self, bytes_per_second: float) -> None:
-        """Changes the I/O rate limit of the running pass, if there is one."""
+        """Changes the I/O rate limit of the compaction pass, if one is running."""
         ...
 
     async def end(self) -> None:
-        """Stops the compactor. After this returns, it no longer touches the files of a pass."""
+        """Stops the compactor. Once this method has returned, the compactor no longer touches any log files."""
         ...
 
 

@@ -63,7 +63,7 @@ class RequestStats:
         self.by_version = [0] * versions
         """Request counts, indexed by version minus the lowest supported version."""
         self.errors: defaultdict[int, int] = defaultdict(int)
-        """Occurrences of each error code in responses, including NONE."""
+        """The number of times that each error code has occurred in responses. NONE is counted too."""
         self.parked = 0
         """The number of requests whose response is currently delayed."""
         self.queue = DurationHistogram()
@@ -75,7 +75,7 @@ class RequestStats:
         self.response_queue = DurationHistogram()
         self.response_send = DurationHistogram()
         self.throttled: DurationHistogram | None = None
-        """Throttle times; None until a client is throttled."""
+        """A histogram of the throttle times of this API's requests. It is None until the first request is throttled."""
 
     def throttle(self, duration_s: float) -> None:
         """Counts a throttled request."""
@@ -99,7 +99,8 @@ class RequestStats:
             self.local.counts[bisect_left(BOUNDS_S, now_s - started_s)] += 1
 
     def waited(self, received_s: float, started_s: float, parked_s: float, now_s: float) -> None:
-        """Counts a delayed request. Its handler returned at `parked_s`."""
+        """Records the times of a request whose response had to wait, for example for replication. `parked_s` is the
+        time at which the request's handler returned and the wait began."""
         self.queue.counts[0 if started_s == received_s else bisect_left(BOUNDS_S, started_s - received_s)] += 1
         self.local.counts[bisect_left(BOUNDS_S, parked_s - started_s)] += 1
         self.remote.counts[bisect_left(BOUNDS_S, now_s - parked_s)] += 1
@@ -114,7 +115,8 @@ class TopicStats:
     bytes_in: int = 0
     bytes_out: int = 0
     debugging_bytes_out: int = 0
-    """The part of `bytes_out` that brokers fetched for repairs and to measure lag."""
+    """The part of `bytes_out` that was fetched by brokers rather than consumers, to repair a log or to measure consumer
+    lag."""
     bytes_rejected: int = 0
     converted: int = 0
     """The number of recompressed records."""
@@ -138,7 +140,8 @@ _SUMMED: Final = tuple(name for name in TopicStats.__slots__ if name != "invalid
 
 
 class TopicsStats:
-    """Statistics of each topic hosted on this broker, and the total, which includes removed topics."""
+    """The statistics of each topic on this broker, and their total. The total also includes topics that are no longer
+    on this broker."""
 
     def __init__(self) -> None:
         self.by_name: dict[str, TopicStats] = {}
@@ -163,7 +166,8 @@ class TopicsStats:
             self._forgotten.append((topic, stats))
 
     def take_forgotten(self) -> list[tuple[str, TopicStats]]:
-        """Returns the topics dropped since the previous call, at most `FORGOTTEN_MAX`, with their final counts."""
+        """Returns (name, final statistics) for each topic that `forget` has dropped since the previous call. The list
+        has at most `FORGOTTEN_MAX` topics."""
         forgotten = list(self._forgotten)
         self._forgotten.clear()
         return forgotten

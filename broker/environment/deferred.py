@@ -36,7 +36,8 @@ class Deferred(Generic[T]):
         self._result: Any = None
 
     def map(self, make: Callable[[T], Any]) -> Deferred[Any]:
-        """Transforms the result with `make`, which may raise. Call this at most once, before the result is set."""
+        """Arranges for the future result to be passed through the function `make`, which may raise. Call this at most
+        once, before the result is set."""
         assert self._make is None and not self._is_done
         self._make = make
         return self
@@ -98,7 +99,7 @@ class Deferred(Generic[T]):
         return True
 
     def add_done_callback(self, callback: Callable[[Any], object], /) -> None:
-        """Calls the callback when there is a result: at once if there is one already."""
+        """Calls `callback` when the result is set. If the result is already set, the call happens immediately."""
         if self._is_done:
             callback(self)
         else:

@@ -1,8 +1,9 @@
 """Resolves host names in such a way that a hanging DNS lookup of one name does not delay the lookups of others.
 
-`getaddrinfo` blocks and cannot be cancelled. The event loop runs it on two threads, which the abandoned lookups of a
-dead host soon fill. Here each name has at most one lookup at a time, on a thread of its own. The last good addresses of
-a name are used while DNS is slow or fails temporarily, but not once DNS says that the name does not exist.
+`getaddrinfo` blocks and cannot be cancelled. The event loop has only two threads for such lookups, and abandoned
+lookups of one dead host soon occupy both. Here each name has at most one lookup at a time, on a thread of its own. The
+last good addresses of a name are used while DNS is slow or fails temporarily, but not once DNS says that the name does
+not exist.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from dataclasses import dataclass
 from typing import Final
 
 FALLBACK_AFTER_S: Final = 0.5
-"""How long a caller waits for DNS before it takes the last good addresses."""
+"""How long a caller waits for DNS before it falls back to the addresses from the last successful lookup."""
 LOOKUPS_MAX: Final = 256
 NAMES_MAX: Final = 4096
 
@@ -53,7 +54,8 @@ class Resolver:
         return host is not None and host.addresses is None and host.is_resolving
 
     def last_addresses(self, name: str) -> list[str]:
-        """Returns the result of the name's last good lookup, if there is one, without asking DNS."""
+        """Returns the addresses from the last successful lookup of `name`, without asking DNS. The list is empty if no
+        lookup has succeeded."""
         host = self._hosts.get(name)
         return [] if host is None else host.addresses or []
 
@@ -93,7 +95,8 @@ class Resolver:
         return lookup
 
     def _run_lookup(self, name: str, host: _Host, lookup: Future[list[str]]) -> None:
-        """Resolves a name on its own thread, and stores the addresses in `host` even if all callers have given up."""
+        """Resolves a host name; runs on a thread of its own. Stores the addresses in `host`, even if all callers have
+        stopped waiting."""
         try:
             addresses = self._getaddrinfo(name)
         except (OSError, ValueError) as error:

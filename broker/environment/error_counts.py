@@ -19,7 +19,7 @@ from protocol.tables import ERROR_CODE
 
 ErrorCounts = defaultdict[int, int]
 CountErrors = Callable[[Any, ErrorCounts], None]
-"""Adds the error codes of a response to the counts."""
+"""A function that counts the error codes in a response (its first argument), and adds them to its second argument."""
 
 
 @cache

@@ -1,7 +1,7 @@
 """A byte range of a log file that is read in chunks while it is sent to a client.
 
-It replaces the bytes in a response's `records` field. Its length is known, but its bytes are read only as the socket
-accepts them. So a client that requests 50 MB and does not read costs one chunk of memory.
+A `FileRange` stands in for the bytes of a response's `records` field. The range's length is known, but its bytes are
+read only as the socket accepts them. So a client that requests 50 MB and does not read costs one chunk of memory.
 """
 
 from __future__ import annotations
@@ -40,7 +40,8 @@ class FileRange:
         return self.size
 
     def send_cached(self, socket: int, head: Buffer, offset: int, size: int) -> int:
-        """Sends `head` and then `size` bytes at `offset` with sendfile. Returns the number of bytes sent.
+        """Sends the bytes of `head`, and then uses sendfile to send `size` bytes of this range, starting at `offset`.
+        Returns the number of bytes sent.
 
         The socket must be non-blocking. Sending stops at the first byte that is not in the page cache, or when the
         socket is full. The result is also 0 if sendfile is unavailable or the peer has disconnected. A disconnect is

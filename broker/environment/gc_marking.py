@@ -16,11 +16,13 @@ from typing import Final
 from protocol.native import native
 
 REFERENCES_PER_STEP: Final = 20_000
-"""How many object references one marking step follows, which takes about two milliseconds."""
+"""How many object references one step of the garbage collection follows while it looks for live objects. Such a step
+takes about two milliseconds."""
 
 
 def collect_in_steps(roots: list[object]) -> Iterator[None]:
-    """Runs a full garbage collection, yielding between steps, and freezes the surviving objects.
+    """Runs a full garbage collection, yielding between steps, and freezes the surviving objects (`gc.freeze`), so that
+    later collections skip them.
 
     Objects that were frozen earlier and have since become garbage are freed too. No other collection may run meanwhile.
     Without the C extension, the whole collection is a single step.

@@ -13,7 +13,8 @@ from contextlib import contextmanager
 
 @contextmanager
 def without_collection() -> Iterator[None]:
-    """Runs its block without the garbage collector, and then freezes all existing objects.
+    """A context manager that disables the garbage collector for its block. Afterwards it freezes all existing objects
+    (`gc.freeze`), so that later collections skip them.
 
     This affects the whole process, so a node that is embedded in another program must not use it.
     """

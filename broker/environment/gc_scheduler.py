@@ -1,10 +1,10 @@
 """Keeps garbage collection (GC) pauses short, even with very many partitions.
 
 A full collection scans all old objects at once: with 10,000 partitions it blocks the event loop for 180 ms. So after
-each collection of young objects, the survivors are scanned once more in a separate loop iteration and, if there are
-many, frozen (`gc.freeze`). Reference counting still frees most frozen objects. Only cycles would leak, so a full
-collection runs when memory use has doubled or, at most every ten minutes, when it has grown by 2 %. It runs in steps
-(`gc_marking.py`).
+each collection of young objects, the survivors are scanned once more in a separate loop iteration. If there are many
+survivors, they are then frozen (`gc.freeze`), and later collections skip them. Reference counting still frees most
+frozen objects. Only reference cycles would leak, so a full collection runs when memory use has doubled. One also runs
+if memory use has grown by 2 %, but at most every ten minutes. A full collection runs in short steps (`gc_marking.py`).
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ no garbage.
 """
 NEVER: Final = 2**30
 OLD: Final = 2_000
-"""The number of objects that must have survived garbage collection before they are frozen (`gc.freeze`). Scanning this
-many takes a millisecond or two."""
+"""Objects that have survived garbage collection are frozen (`gc.freeze`) once there are more than this many. Scanning
+this many takes a millisecond or two."""
 FULL_COLLECTION_S: Final = 600.0
 MANY: Final = 10_000
 """If there are at least this many young objects, they are frozen (`gc.freeze`) without being scanned for garbage.
@@ -34,9 +34,11 @@ MANY: Final = 10_000
 A scan would take too long, and most of the objects belong to a response in progress.
 """
 MUCH: Final = 5_000
-"""The minimum growth, in memory blocks, that justifies a periodic full collection. Most blocks are under 100 bytes."""
+"""The periodic full garbage collection is skipped unless the number of allocated memory blocks has grown by more than
+this. Most blocks are under 100 bytes."""
 TOO_MUCH: Final = 3_000_000
-"""The minimum growth, in memory blocks, that triggers a full collection without waiting for the periodic one."""
+"""The minimum growth in allocated memory blocks that can trigger an early full garbage collection, ahead of the
+periodic one."""
 
 
 class GcScheduler:
@@ -57,7 +59,8 @@ class GcScheduler:
         self._loop.call_later(FULL_COLLECTION_S, self._collect_periodically)
 
     def _on_collection(self, phase: str, info: dict[str, int]) -> None:
-        """Schedules a scan of the survivors after each young collection. As a GC callback, it can run on any thread."""
+        """After each garbage collection of the youngest generation, schedules another collection of the objects that
+        survived. The garbage collector calls this method, so it can run on any thread."""
         if phase == "stop" and info["generation"] == 0 and not (self._is_due or self._loop.is_closed()):
             self._is_due = True
             self._loop.call_soon_threadsafe(self._collect_old)
@@ -100,7 +103,7 @@ def count_objects() -> int:
 
 
 def blocks_in_use() -> int:
-    """Returns the number of allocated memory blocks, which takes well under a millisecond.
+    """Returns the number of allocated memory blocks. The call takes well under a millisecond.
 
     If the allocator does not count its blocks, returns the number of frozen objects instead.
     """

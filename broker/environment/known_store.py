@@ -25,13 +25,14 @@ class KnownStore(msgspec.Struct, frozen=True, omit_defaults=True):
     id: str = ""
     """The id of the store last seen at this URL; empty if the URL is new."""
     former_id: str = ""
-    """The id of the store that was replaced at `replaced_ms`. Kept for as long as the replacement is reported."""
+    """The id of the object store that was at this URL until another store replaced it, at `replaced_ms`. The id is kept
+    for as long as the node reports that replacement."""
     replaced_ms: int = 0
     metadata_records: tuple[tuple[int, int, int], ...] = ()
     """The metadata records that this broker's latest backup points refer to, each as (offset, epoch, timestamp)."""
     is_encrypted: bool = False
-    """Whether the backup at this URL is encrypted. This is remembered here because a store that has been emptied no
-    longer shows it."""
+    """Whether the backup at this URL is encrypted. The node remembers this itself, because it could not tell from an
+    object store that has been emptied."""
 
 
 class KnownStoreFile:
@@ -50,8 +51,8 @@ class KnownStoreFile:
     async def observe(self, store_id: str, now_ms: int, window_ms: float) -> None:
         """Records the id of the store that is now at the URL.
 
-        If the id has changed, the previous id is kept as `former_id`. It is forgotten after `window_ms`, or when the
-        previous store is back at the URL.
+        If the id has changed, the previous id is kept as `former_id`. `former_id` is cleared after `window_ms`, or when
+        the previous store is back at the URL.
         """
         known = self.store
         if store_id not in (known.id, known.former_id):

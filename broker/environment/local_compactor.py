@@ -18,7 +18,8 @@ if TYPE_CHECKING:
 
 
 class LocalCompactor:
-    """Runs a pass on the node's executor with the node's files, one interruptible step per call."""
+    """Runs log compaction inside the node's process, using the node's executor and file system. Each step of a
+    compaction pass is a separate job on the executor, so the pass can be stopped between steps."""
 
     def __init__(self, environment: Environment) -> None:
         self._files = environment.files
@@ -26,7 +27,8 @@ class LocalCompactor:
         self._lane = environment.executor.lane("compaction")
         self._steps: Generator[Report | None, None, None] | None = None
         self._pauses_s: list[float] = []
-        """The pauses that the throttle has requested. They are awaited after each step, so that no thread sleeps."""
+        """The pauses that compaction's I/O rate limit has requested. The event loop waits them out after each step of
+        the compaction, so that no thread has to sleep."""
         self._throttle = Throttle(math.inf, self._clock.monotonic, self._pauses_s.append)
 
     @property

@@ -19,7 +19,8 @@ T = TypeVar("T")
 
 
 class LocalStoreClient:
-    """Runs object store jobs on the node's executor. By default, a store in a folder uses the node's file system."""
+    """Runs object store jobs on the node's executor. By default, an object store that is a local folder is accessed
+    through the node's file system interface."""
 
     def __init__(self, environment: Environment, opener: Callable[[StoreLocation], ObjectStore] | None = None) -> None:
         self._executor = environment.executor

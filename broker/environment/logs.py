@@ -63,7 +63,7 @@ _PACKAGES = sorted(((package, name) for name, packages in SUBSYSTEMS.items() for
 def parse_levels(texts: Iterable[str]) -> dict[str, int]:
     """Parses log level settings such as `info,raft=debug` into a level per subsystem. The key ROOT holds the default.
 
-    Later levels win. Raises ConfigError.
+    If a subsystem is named twice, the later level wins. Raises ConfigError.
     """
     levels: dict[str, int] = {}
     for part in (part.strip() for text in texts for part in text.split(",")):
@@ -108,7 +108,8 @@ def gap_line(writer: logging.Handler | logging.Formatter) -> Callable[[int], str
 
 
 def set_level(subsystem: str, level: int | None) -> None:
-    """Changes the log level of a subsystem. With None, it follows the default level again, which is that of ROOT."""
+    """Changes the log level of a subsystem. If `level` is None, the subsystem uses the default level again, which is
+    the level of ROOT."""
     if subsystem == ROOT:
         assert level is not None
         logging.getLogger().setLevel(level)

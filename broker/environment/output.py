@@ -1,10 +1,10 @@
 """Non-blocking standard output and standard error, written by a background thread.
 
-The reader may stall: Ctrl-S in a terminal, `| less`, a hung log collector, a full disk. A node that waited for it would
-stall all its clients. So lines are queued in a bounded buffer. On overflow they are dropped, and a notice says how
-many. Written lines are complete and in order.
+The program that reads the output may stall: Ctrl-S in a terminal, `| less`, a hung log collector, a full disk. A node
+that waited for it would stall all its clients. So lines are queued in a bounded buffer. On overflow they are dropped,
+and a notice says how many. Written lines are complete and in order.
 
-Like processes.py, this belongs to the command rather than the node. It is not simulated and has its own thread.
+Like processes.py, this module belongs to the command rather than the node. It is not simulated and has its own thread.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ WAITING_BYTES_MAX: Final = 1 << 20
 CHUNK_BYTES: Final = 1 << 16
 RETRY_S: Final = 1.0
 DRAIN_TIMEOUT_S: Final = 2.0
-"""How long an exiting process waits for a stalled reader."""
+"""How long an exiting process waits to flush its output, if the program that reads the output has stalled."""
 
 
 class NonBlockingOutput(io.TextIOBase):
@@ -32,7 +32,7 @@ class NonBlockingOutput(io.TextIOBase):
 
     def __init__(self, fd: int) -> None:
         self.format_gap: Callable[[int], str] = _format_gap
-        """Formats the notice about dropped lines."""
+        """A function that takes the number of dropped output lines, and returns the notice to write in their place."""
         self._fd = fd
         self._changed = threading.Condition()
         self._unfinished = ""
@@ -42,7 +42,7 @@ class NonBlockingOutput(io.TextIOBase):
         self._left_out = 0
         self._written_bytes = 0
         self._is_refused = False
-        """Whether the last write failed, in which case draining does not wait."""
+        """Whether the last write to the file descriptor failed. If so, `drain` does not wait for the queued output."""
         self._is_stopped = False
         self._thread = threading.Thread(target=self._run, name="output", daemon=True)
         self._thread.start()
@@ -70,7 +70,7 @@ class NonBlockingOutput(io.TextIOBase):
         return len(text)
 
     def drain(self, timeout_s: float = DRAIN_TIMEOUT_S) -> None:
-        """Waits until everything is written, as long as the reader makes progress."""
+        """Waits until all queued output is written. Gives up if nothing could be written for `timeout_s`."""
         with self._changed:
             if self._unfinished:
                 self._add(self._unfinished.encode(errors="backslashreplace"))
@@ -179,9 +179,10 @@ def drain(timeout_s: float = DRAIN_TIMEOUT_S) -> None:
 
 
 def _open_standard_descriptors() -> None:
-    """Opens any of the three standard descriptors that is closed.
+    """Makes sure that the file descriptors of stdin, stdout and stderr are open.
 
-    Otherwise the next opened file, perhaps a segment, would get its number, and log output would be written into it.
+    Otherwise the next opened file, perhaps a segment, would get the number of a closed descriptor, and log output would
+    be written into it.
     """
     while (fd := os.open(os.devnull, os.O_RDWR)) <= 2:
         os.set_inheritable(fd, True)

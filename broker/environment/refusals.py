@@ -19,11 +19,12 @@ from protocol.extensions.refusals import NAME_CHARACTERS_MAX, Refusal, RefusalKe
 
 ROWS_PER_KIND: Final = 64
 ROWS_PER_OWNER: Final = 16
-"""The maximum number of rows of one kind for each pair of user and group, so that a single client cannot push all other
-rows out of the table."""
+"""The maximum number of rows that one (user, group) pair may have in the table of refused requests, for each kind of
+refusal. The limit keeps a single client from pushing all other rows out of the table."""
 REPETITIONS: Final = 5
 ATTEMPT_S: Final = 2.0
-"""Refusals within this time count as one attempt, because a client's attempt can consist of several requests."""
+"""All refusals within this time of the first one count as a single attempt by the client, because one attempt can
+consist of several requests."""
 BURST_MIN_S: Final = 20.0
 BURST_PAUSE_S: Final = 30.0
 OVERDUE_PAUSES: Final = 3
@@ -33,13 +34,14 @@ WORKING_S: Final = 600.0
 The time is long because a client's metadata lookups can be five minutes apart, and each may use a different connection.
 """
 PERIOD_S: Final = 900.0
-"""The length of one period, in seconds. A refusal is remembered for a number of periods (`kept_periods`). If
-`barnabas.lag.stuck.ms` is shorter, it is used as the period instead."""
+"""The unit of time for remembering refused requests, in seconds. Each kind of refusal is remembered for a number of
+these periods (`kept_periods`). If `barnabas.lag.stuck.ms` is shorter, that setting is used as the period instead."""
 
 
 class _Rule(NamedTuple):
     kept_periods: int = 5
-    """The number of periods without an event after which a row is forgotten. The default covers an hourly job."""
+    """A row in the table of refused requests is forgotten after this many periods (`PERIOD_S`) without a new refusal.
+    The default is long enough to span the pause between the runs of an hourly job."""
     count_min: int = 1
     must_repeat: bool = True
 
@@ -113,7 +115,8 @@ class RefusalTable:
         detail: str = "",
         grace_s: float = 0.0,
     ) -> None:
-        """Counts a refusal. It is not reported as a problem until it has kept recurring for at least `grace_s`."""
+        """Counts a refused request or dropped record. The refusal is not reported as a problem until it has kept
+        recurring for at least `grace_s`."""
         key = _shorten(key)
         now_s = self._monotonic()
         row = self._rows[key.kind].get(key)
@@ -126,7 +129,7 @@ class RefusalTable:
         row.size_bytes = max(row.size_bytes, size_bytes)
 
     def _make_room(self, key: RefusalKey, now_s: float) -> bool:
-        """Makes room in the table for a new row with `key`. Returns False if there is none.
+        """Makes room in the table for a new row with `key`. Returns False if no room can be made.
 
         If the table is full, a low-priority (`is_optional`) row or an idle row is evicted. Active rows of normal
         priority are never evicted. Otherwise a client that cycles through many names would keep evicting its own rows,

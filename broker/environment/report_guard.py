@@ -26,7 +26,8 @@ class ReportGuard:
     def optional(self, report: str) -> Iterator[None]:
         """A context manager that logs an exception in its block instead of raising it.
 
-        `report` names the report being handled, and each report's errors are logged at most once a minute.
+        The block builds or reads an optional part of a broker's heartbeat, and `report` names that part. Errors with
+        the same `report` are logged at most once a minute.
         """
         try:
             yield

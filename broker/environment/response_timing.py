@@ -12,23 +12,24 @@ from typing import Final, Protocol
 from broker.environment.counters import RequestStats
 
 FOLLOWED: Final = 64
-"""One in this many requests is sampled."""
+"""The time to send the response is measured for one in this many requests."""
 _FIRST_WAIT_S: Final = 0.0005
 _GROWTH: Final = 8
 """Controls how often the timer checks whether a response has been sent. The next check comes after the elapsed time
-divided by this number: with 8, a response that has waited 80 ms is checked again after 10 ms. That is at least as
-precise as the histogram buckets."""
+divided by this number: with 8, a response that has waited 80 ms is checked again after 10 ms. The measured time is then
+at least as precise as the buckets of the histogram that records it."""
 
 
 class TimedConnection(Protocol):
-    """The part of a connection that the timer needs. Responses that wait for earlier ones are queued."""
+    """The part of a connection that `ResponseSendTimer` uses. A response counts as queued while it waits for earlier
+    responses."""
 
     @property
     def is_open(self) -> bool: ...
 
     @property
     def responses_sent(self) -> int:
-        """The number of responses that have left the queue."""
+        """The number of responses that have left the connection's response queue since the connection was opened."""
         ...
 
     @property
@@ -39,7 +40,7 @@ class TimedConnection(Protocol):
 
 
 class ResponseSendTimer:
-    """Measures how long one response takes to send. The response is ready, or about to be."""
+    """Measures how long one response takes to send. Create the timer when the response is ready, or just before."""
 
     __slots__ = ("_handed_s", "_loop", "_place", "_ready_s", "_sender", "_stats")
 
@@ -48,8 +49,8 @@ class ResponseSendTimer:
     ) -> None:
         """Starts timing a response. `place` is its sequence number in the connection's queue of responses.
 
-        If `place` is None, the response is taken to be last in the queue. If the queue is also empty, its queue time is
-        zero.
+        If `place` is None, the response is taken to be last in the queue. If no responses are queued at all, the
+        response's queue time is recorded as zero.
         """
         self._sender = sender
         self._stats = stats

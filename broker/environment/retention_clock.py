@@ -1,7 +1,7 @@
 """The clock that decides when records and offsets expire. It is the wall clock, except that it ignores a sudden jump
 forward for a while.
 
-A wrong clock would expire data within seconds, and correcting the clock would not bring the data back. So after a step,
+A wrong clock would expire data within seconds, and correcting the clock would not bring the data back. So after a jump,
 this clock keeps following the monotonic clock for an hour. A clock that is already wrong when the node starts looks
 like a long downtime, and is trusted.
 """
@@ -16,8 +16,8 @@ from broker.environment.steady_clock import SteadyClock
 from protocol.extensions.safeguards import Reason
 
 STEP_MS: Final = 5 * 60_000
-"""The largest change of the wall clock that retention accepts at once, as an ordinary correction. A larger change
-counts as a jump."""
+"""The largest sudden change of the wall clock that retention accepts immediately, as an ordinary correction. A larger
+change counts as a jump, and a jump forward is ignored for a while."""
 TRUSTED_AFTER_S: Final = 3600.0
 """How long retention ignores a jump forward of the wall clock. The jump must be accepted eventually, because it may be
 real, as when a machine wakes from sleep."""

@@ -19,14 +19,14 @@ logger = logging.getLogger(__name__)
 LISTED_PER_REASON: Final = 3
 DETAIL_CHARACTERS_MAX: Final = 360
 SHORT_DETAIL_CHARACTERS_MAX: Final = 100
-"""The length to which the safeguards' descriptions are shortened if their list would otherwise be too long. A character
-takes up to six bytes in JSON."""
+"""The number of characters to which each safeguard's description is shortened, if the JSON list of active safeguards
+would otherwise be too long. A character takes up to six bytes in JSON."""
 STRING_BYTES_MAX: Final = 2**15 - 1
 
 
 class Safeguards:
-    """The node's active data safeguards. Logs one line when a safeguard becomes active and one when it ends, even if
-    callers repeat the same state.
+    """The node's active safeguards: conditions in which the node holds back an action to protect data. Logs one line
+    when a safeguard becomes active and one when it ends, even if callers repeat the same state.
     """
 
     def __init__(self) -> None:
@@ -34,7 +34,8 @@ class Safeguards:
         self._blockages: dict[Reason, Mapping[str, Blockage]] = {}
 
     def update(self, reason: Reason, subject: str, detail: str | None) -> None:
-        """Activates the safeguard, or ends it if `detail` is None."""
+        """Activates the safeguard with this `reason` for `subject`, such as a partition. `detail` is its description.
+        If `detail` is None, the safeguard ends instead."""
         active = self._active[reason]
         if detail is None:
             if active.pop(subject, None) is not None:
@@ -65,8 +66,8 @@ class Safeguards:
         return len(self._active[reason])
 
     def listed(self) -> list[Safeguard]:
-        """Returns the first few active safeguards of each reason, so that their JSON fits into one Kafka protocol
-        string.
+        """Returns the active safeguards, but only the first few for each reason. The list is limited so that its JSON
+        fits into one Kafka protocol string.
         """
         for count in range(LISTED_PER_REASON, 0, -1):
             listed = self._first(count, DETAIL_CHARACTERS_MAX)

@@ -44,7 +44,8 @@ class WindowedSum:
         self.total += value
 
     def expire(self, now: float) -> None:
-        """Drops the samples whose last value is older than the whole sliding time span."""
+        """Drops the samples that have left the sliding time span, and subtracts them from `total`. A sample has left
+        the span once its newest value has."""
         samples = self._samples
         while samples and now - samples[0].last >= self._span:
             self.total -= samples.popleft().sum
@@ -56,5 +57,5 @@ class WindowedSum:
         return now - self._samples[0].start if self._samples else 0.0
 
     def until_oldest_goes(self, now: float) -> float:
-        """Returns the time until the oldest sample expires. There must be a sample."""
+        """Returns the time until the oldest sample expires. Call this only if there is at least one sample."""
         return self._samples[0].last + self._span - now

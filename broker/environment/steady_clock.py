@@ -1,8 +1,9 @@
-"""A wall clock that ignores short-lived steps, for retention and for the times of backup points.
+"""A wall clock that ignores short-lived jumps of the system's time. It is used for retention and for the times of
+backup points.
 
-When the system's wall clock steps, this clock ignores the step and keeps advancing with the monotonic clock. It accepts
+When the system's wall clock jumps, this clock ignores the jump and keeps advancing with the monotonic clock. It accepts
 the new time after a wait. The longer the old time had been in use, the longer the wait, between a lower and an upper
-limit. A step that looks like a correction, such as a step back to the previous time, is accepted after the shortest
+limit. A jump that looks like a correction, such as a jump back to the previous time, is accepted after the shortest
 wait.
 """
 
@@ -22,27 +23,27 @@ class SteadyClock:
         self._longest_wait_s = longest_wait_s
         self._trusted_s = self._stepped_s = clock.monotonic()
         self._trusted_ms = self._former_ms = self._latest_ms = clock.wall_ms() - int(self._trusted_s * 1000)
-        """Three values of the wall clock minus the monotonic clock. `_trusted_ms` is the one that this clock uses.
-        `_former_ms` is the one that it used before it last accepted a jump. `_latest_ms` is the one that was measured
-        most recently."""
+        """Three offsets between the wall clock and the monotonic clock (wall minus monotonic). `_trusted_ms` is the
+        offset that this clock uses now. `_former_ms` is the offset that it used before it last accepted a jump of the
+        wall clock. `_latest_ms` is the offset that was measured most recently."""
         self._is_doubted = False
         self.jumps = 0
-        """The number of wall clock steps that this clock has accepted."""
+        """The number of jumps of the system's wall clock that this clock has accepted."""
 
     @property
     def ignored_ms(self) -> int:
         """How far the system's wall clock was ahead of this clock at the last reading.
 
-        It is 0 unless a jump is being ignored.
+        The value is 0 unless this clock is currently ignoring a jump of the system's clock.
         """
         return self._latest_ms - self._trusted_ms
 
     def doubt(self) -> None:
-        """Makes this clock accept the next jump of the wall clock after the shortest wait, instead of the usual longer
-        one.
+        """Makes this clock accept the next jump of the system's wall clock sooner. The jump is ignored only for the
+        minimum time.
 
-        Call it after finding that another clock is ahead of this one. This machine's clock is then probably wrong, and
-        its next jump is probably the correction.
+        Call this method after finding that another clock is ahead of this one. This machine's clock is then probably
+        wrong, and its next jump is probably the correction.
         """
         self._is_doubted = True
 

@@ -32,15 +32,16 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 COMMAND: Final = "store-for-node"
-"""The internal command that starts the I/O process."""
+"""The internal command that starts the child process for object store I/O."""
 IDLE_S: Final = 300.0
 RESTART_PAUSE_S: Final = 0.25
 RESTART_PAUSE_MAX_S: Final = 10.0
-"""The longest pause before the I/O process is restarted. The first restart is immediate. If the process keeps dying,
-the pause doubles each time.
+"""The longest pause before the child process for object store I/O is restarted. The first restart is immediate. If the
+process keeps dying, the pause doubles each time.
 """
 _ENVIRONMENT: Final = {"MALLOC_ARENA_MAX": "1"}
-"""The environment of the I/O process. It limits glibc to one malloc arena, so that threads share freed buffers."""
+"""The environment variables of the child process for object store I/O. They limit glibc to one malloc arena, so that
+threads share freed buffers."""
 
 logger: Final = logging.getLogger(__name__)
 
@@ -54,23 +55,25 @@ class Lane(enum.Enum):
     CONTROL = "control"
     """Small requests: deletions, listings and checks."""
     BACKUP_CONTROL = "backup-control"
-    """Small requests to the backup's store, which must not wait for a tiered store that hangs."""
+    """Small requests to the backup's object store. They are separate from CONTROL, so that they do not wait if the
+    store for tiered storage hangs."""
 
 
 CONCURRENCY: Final = {Lane.READ: 64, Lane.COPY: 2, Lane.BACKUP: 2, Lane.CONTROL: 4, Lane.BACKUP_CONTROL: 4}
 """The maximum number of concurrent object store jobs of each kind.
 
-These limits bound the memory of the I/O process: an upload buffers up to three parts, and a read buffers one chunk.
-remote.log.reader.threads limits the reads further.
+These limits bound the memory of the child process that runs the jobs: an upload buffers up to three parts, and a read
+buffers one chunk. remote.log.reader.threads limits the reads further.
 """
 
 
 class StoreClient(Protocol):
     async def run(self, location: StoreLocation, job: StoreJob[T], lane: Lane, files: Sequence[File] = ()) -> T:
-        """Runs the job once, when its lane has a free slot, and returns its result. Raises StoreError.
+        """Runs a job on an object store, without retries, and returns its result. The job first waits if too many jobs
+        of the same kind (`lane`) are running. Raises StoreError.
 
-        Callers limit the number of their waiting jobs, and retry. A failed or cancelled job may still write to the
-        store later.
+        The caller must limit the number of its waiting jobs, and is responsible for retries. A failed or cancelled job
+        may still write to the store later.
         """
         ...
 
@@ -102,7 +105,7 @@ class ProcessStoreClient:
         self._idle_timer: asyncio.TimerHandle | None = None
         self._is_closed = False
         self._deaths = 0
-        """How often the process has died since it last finished a job."""
+        """How many times the child process for object store I/O has died since a job last finished."""
         self._next_start_s = 0.0
 
     @property
@@ -187,7 +190,8 @@ class ProcessStoreClient:
             self._stop()
 
     def _stop(self) -> None:
-        """Ends the process and fails its jobs. The next job starts a new process."""
+        """Stops the child process for object store I/O, and fails its running jobs. The next job starts a new
+        process."""
         if self._child is None:
             return
         if self._idle_timer is not None:

@@ -1,7 +1,7 @@
 """The child process that runs a node's jobs on object stores. `store_clients.py` starts it.
 
-The main thread receives jobs, and each lane's threads run them. The node limits their number. When the node dies, the
-process reads end of file and exits at once.
+The main thread receives the jobs. Each kind of job (lane) has its own threads to run them. The node limits the number
+of concurrent jobs. When the node dies, the process reads end of file and exits at once.
 """
 
 from __future__ import annotations

@@ -28,8 +28,8 @@ class SyncPool(Generic[T]):
     def __init__(self, threads_max: int, on_synced: Callable[[T, int, float], None]) -> None:
         """Creates the pool. Raises OSError if the process has no descriptor or thread left.
 
-        After each sync, it calls `on_synced(owner, errno, duration)`. `owner` is the object that was passed to `start`,
-        and `errno` is 0 on success.
+        After each sync, the pool calls `on_synced(owner, errno, duration)`. `owner` is the object that was passed to
+        `start`, and `errno` is 0 on success.
         """
         self._loop = asyncio.get_running_loop()
         self._pool, self._event = _native.new_sync_pool(threads_max)
@@ -48,7 +48,7 @@ class SyncPool(Generic[T]):
     def oldest_s(self) -> float:
         """Returns the duration so far of the longest-running sync, in seconds.
 
-        Time that it spent waiting for a free thread is not counted.
+        Time that the sync spent waiting for a free thread is not counted.
         """
         return _native.oldest_sync_s(self._pool)
 

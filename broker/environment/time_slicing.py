@@ -22,12 +22,13 @@ class Clock(Protocol):
 SLICE_S: Final = 0.002
 """How long work may run before it yields to the event loop."""
 SHORTEST_SLICE_S: Final = 0.0005
-"""The minimum length of a time slice. Work gets this much even if other work has used up the loop iteration's slice."""
+"""The minimum length of a time slice. Work gets this much even if other work has used up the time budget of the current
+event loop iteration."""
 STEPS_BETWEEN_CLOCK_READS: Final = 8
 
 
 def group_by(items: Iterable[T], key_of: Callable[[T], K]) -> dict[K, list[T]]:
-    """Returns the items by key, in their order."""
+    """Groups the items by `key_of(item)`. Each group keeps the original order of its items."""
     groups: dict[K, list[T]] = {}
     for item in items:
         groups.setdefault(key_of(item), []).append(item)
@@ -51,7 +52,7 @@ def portions(items: Iterable[T], size: int) -> Iterator[list[T]]:
 
 
 _began_s: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, float]] = WeakKeyDictionary()
-"""When the first time slice of the current loop iteration began, for each event loop."""
+"""For each event loop, the time at which the first time slice of its current iteration began."""
 
 
 def slice_end_s(clock: Clock) -> float:
@@ -69,7 +70,8 @@ def slice_end_s(clock: Clock) -> float:
 
 
 def is_slice_used_up(clock: Clock) -> bool:
-    """Whether this loop iteration has used up its slice, so that new work should start in the next one."""
+    """Whether the current event loop iteration has used up its time budget. If so, new work should wait for the next
+    iteration."""
     began_s = _began_s.get(asyncio.get_running_loop())
     return began_s is not None and clock.monotonic() >= began_s + SLICE_S
 
@@ -113,7 +115,8 @@ async def compute_in_slices(steps: Generator[None, None, T], clock: Clock) -> T:
 
 
 class TimeSlicer:
-    """Yields to the event loop when the current task has used up its slice."""
+    """Keeps a long-running task from blocking the event loop. The task awaits `pause` regularly, which yields to the
+    loop once the task's time slice is used up."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock

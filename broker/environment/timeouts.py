@@ -1,4 +1,5 @@
-"""Timeouts that rarely expire, with one timer of the event loop for each duration instead of one for each request.
+"""Cheap timeouts for requests that rarely time out. All timeouts with the same duration share one timer of the event
+loop.
 
 Waiters with the same duration expire in the order of their arrival, so a dictionary keeps them sorted.
 
@@ -21,7 +22,8 @@ Otherwise the queue of a very long timeout would stay in memory for that whole d
 RESOLUTION_S: Final = 0.0005
 """How early a timeout may expire, because uvloop rounds timers to milliseconds."""
 DELAY_SHARE_MAX: Final = 0.1
-"""The maximum delay of a timeout, as a fraction of its duration."""
+"""How late a timeout may expire, as a fraction of its duration. Timeouts are delayed so that several can expire
+together."""
 GROUP_SIZE_MAX: Final = 32
 """The maximum number of timeouts that are delayed so that they expire together. A larger group would save little more
 CPU time, and handling it would delay other requests."""
@@ -44,8 +46,8 @@ class Timeouts:
         self._queues: dict[int, Deadlines] = {}
 
     def add(self, waiter: Expiring, timeout_ms: int) -> Deadlines:
-        """Starts a timeout for the waiter, and returns the queue that holds it. Remove the waiter from that queue to
-        cancel.
+        """Starts a timeout for the waiter, and returns the queue that holds it. To cancel the timeout, remove the
+        waiter from that queue.
         """
         queue = self._queues.get(timeout_ms)
         if queue is None:

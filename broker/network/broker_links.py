@@ -36,7 +36,7 @@ class BrokerLinks:
     random: Random
     security: Outgoing
     on_attempt: OnAttempt | None
-    """A callback for the result of each connection attempt, which reports unreachable brokers."""
+    """A callback that receives the result of each connection attempt. It is used to log unreachable brokers."""
 
     def connector(self, client_id: str, *, in_flight_max: int = 1, reports_failures: bool = True) -> Connect:
         """Returns a function that creates connections with this client id."""
@@ -60,7 +60,7 @@ class BrokerLinks:
 
 
 class BrokerConnections:
-    """One connection per broker, which is replaced when the broker's address changes."""
+    """Keeps one connection to each broker, and replaces a connection when its broker's address changes."""
 
     def __init__(self, endpoint_of: Callable[[int], Endpoint | None], connect: Connect) -> None:
         self._endpoint_of = endpoint_of
@@ -68,7 +68,8 @@ class BrokerConnections:
         self._peers: dict[int, tuple[Endpoint, Peer]] = {}
 
     def to(self, broker_id: int) -> Peer:
-        """Returns the connection to a broker, creating it if needed. Raises ApiError if the broker has no address."""
+        """Returns the connection to a broker, and creates that connection if needed. Raises ApiError if the broker has
+        no address."""
         endpoint = self._endpoint_of(broker_id)
         if endpoint is None:
             raise ApiError(ErrorCode.LEADER_NOT_AVAILABLE)

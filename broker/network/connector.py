@@ -1,8 +1,8 @@
 """Opens outgoing connections. If all addresses of a host fail with different errors, "connection refused" is reported
 in preference to the others.
 
-Counterpart: ClusterConnectionStates, which tries a host's addresses in turn (KIP-302). Here the attempts
-overlap (Happy Eyeballs, RFC 8305), so an address that drops packets delays the next one only briefly.
+Counterpart: ClusterConnectionStates, which tries a host's addresses in turn (KIP-302). Here the attempts overlap (Happy
+Eyeballs, RFC 8305), so an address that drops packets only briefly delays the attempt on the next address.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ P = TypeVar("P", bound=asyncio.BaseProtocol)
 async def connect(make: Callable[[], P], host: str, port: int) -> P:
     """Opens a connection with TCP keepalive, because firewalls drop idle connections.
 
-    Raises ConnectionRefusedError if the host has no such listener, and another OSError for other failures.
+    Raises ConnectionRefusedError if nothing listens on the port, and another OSError for other failures.
     """
     loop = asyncio.get_running_loop()
     addresses = await _addresses(host)

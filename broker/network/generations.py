@@ -26,8 +26,8 @@ OwnGeneration = Callable[[], str]
 
 
 class OtherGenerationError(ConnectionError):
-    """The peer's data comes from a different backup restore than this node's. The message is phrased to follow the
-    peer's name.
+    """The peer's data comes from a different backup restore than this node's. The message has no subject, because the
+    caller puts the peer's name in front of it.
     """
 
 

@@ -28,12 +28,12 @@ class HostAddresses:
         self._looking_up: set[asyncio.Task[None]] = set()
 
     def find(self, host: str) -> None:
-        """Resolves a host and blocks until it is done. Raises OSError or UnicodeError."""
+        """Resolves a host name, and blocks until the lookup has finished. Raises OSError or UnicodeError."""
         self.found[host] = addresses_of(host)
         self._requested.add(host)
 
     def ask_for(self, hosts: Iterable[str]) -> None:
-        """Starts resolving the hosts that have not been requested before."""
+        """Starts resolving `hosts` in the background. Skips hosts that an earlier call has already asked for."""
         for host in [each for each in hosts if each not in self._requested]:
             self._requested.add(host)
             try:
@@ -44,7 +44,7 @@ class HostAddresses:
                 task.add_done_callback(self._looking_up.discard)
 
     def forget(self) -> None:
-        """Makes later requests resolve every host again."""
+        """Clears the cached addresses, so that `ask_for` resolves every host again."""
         self.close()
         self.found.clear()
         self._requested.clear()

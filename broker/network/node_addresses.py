@@ -1,4 +1,5 @@
-"""Finds the addresses from which other brokers probably connect, so that their logins can bypass the queue of clients.
+"""Finds the addresses from which other brokers probably connect, so that the brokers' logins need not queue behind
+those of clients.
 
 The result only affects the order of logins, and grants no permissions. This module makes no DNS queries, but reuses the
 addresses that the node has resolved for its own connections and probes.

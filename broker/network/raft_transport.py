@@ -1,8 +1,8 @@
 """Sends Raft's requests to the other quorum members, with one lazily opened connection per address.
 
 Raft itself limits its requests to one per member, and backs off after failures. So this module handles only connections
-and versions. The quorum's members can change, so the least recently used connection is closed when there are too many.
-Counterpart: KafkaNetworkChannel.
+and API versions. The quorum's members can change, so connections could pile up. When there are too many, the least
+recently used one is closed. Counterpart: KafkaNetworkChannel.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
-"""Binds sockets before they listen: a node must know its ports to register, but must not be reachable until it can
-serve requests."""
+"""Binds sockets, and lets them listen only later. A node must know its ports to register, but must not be reachable
+until it can serve requests."""
 
 from __future__ import annotations
 
@@ -32,10 +32,10 @@ _LOOPBACK_V6 = "::1"
 
 
 def bind_all(host: str | None, port: int) -> list[socket.socket]:
-    """Returns bound TCP sockets on one port, which do not listen yet.
+    """Returns TCP sockets that are all bound to the same port, but do not listen yet.
 
-    A host of None binds every interface, in both address families if available. Port 0 picks a free port. A name binds
-    all its addresses, because clients try each in turn.
+    A host of None binds every interface, in both address families if available. Port 0 picks a free port. For a host
+    name, all of its addresses are bound, because clients try each in turn.
 
     One address is required: the one on which Apache Kafka would listen, which is the host's first IPv4 address if it
     has any. If that address cannot be bound, this raises an OSError that names it. Other addresses are skipped if they
@@ -102,7 +102,7 @@ def close_all(sockets: Iterable[socket.socket]) -> None:
 
 
 def is_for_own_host_only(host: str | None, sockets: Iterable[socket.socket]) -> bool:
-    """Whether a listener's host name has resolved only to loopback addresses, although it is not `localhost`.
+    """Whether a listener's host name has resolved only to loopback addresses, although the name is not `localhost`.
 
     Other machines then cannot connect. This is common on Debian, which maps the machine's name to 127.0.1.1.
     """
@@ -193,12 +193,14 @@ def has_peer_closed(descriptor: int) -> bool:
 
 
 def connections_max(descriptors: int) -> int:
-    """Returns how many of the process's file descriptors connections may use. The rest are reserved for files."""
+    """Returns the maximum number of file descriptors for connections, if the process may open `descriptors` in total.
+    The rest are reserved for files."""
     return descriptors - min(DESCRIPTORS_FOR_FILES, descriptors // 2)
 
 
 def segment_files_max(descriptors: int) -> int:
-    """Returns how many descriptors log segments may keep open.
+    """Returns the maximum number of file descriptors for open log segments, if the process may open `descriptors` in
+    total.
 
     The rest is for connections, short-lived files and per-process files.
     """
@@ -208,7 +210,8 @@ def segment_files_max(descriptors: int) -> int:
 def address_of(peer: str) -> str:
     """Returns a peer's address in canonical form.
 
-    A dual-stack socket reports IPv4 peers as mapped addresses, and a link-local address has an interface suffix.
+    One address can have several forms. A dual-stack socket reports IPv4 peers as IPv4-mapped IPv6 addresses, and a
+    link-local address has an interface suffix.
     """
     return peer.removeprefix("::ffff:").partition("%")[0]
 

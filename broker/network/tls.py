@@ -7,9 +7,9 @@ the handshake. Earlier writes are buffered. Incoming data is decrypted directly 
 records as are available. All connections share one ciphertext buffer, so idle and half-open connections use little
 memory.
 
-The layer reads from the socket only what the owner's buffer can take, and one TLS record more. It reports the input
-that it holds, and reads no more until the owner has taken that. The peer's close reaches the owner after all earlier
-bytes, and only while the owner reads, as it does without TLS.
+The layer reads from the socket only what the owner's buffer can take, and one TLS record more. The layer reports how
+much input it holds, and reads no more until the owner has taken that input. The peer's close reaches the owner after
+all earlier bytes, and only while the owner reads, as it does without TLS.
 
 A handshake costs a millisecond of CPU time, so a server queues them (`schedule`). Counterpart: SslTransportLayer.
 """
@@ -32,13 +32,15 @@ from protocol.wire import Buffer
 RECORD_BYTES_MAX: Final = 17 * 1024
 """The maximum size of a TLS record: 16 KiB of data plus overhead. A record can be decrypted only as a whole."""
 PIECE_BYTES: Final = 64 * 1024
-"""The bytes encrypted or decrypted per call. OpenSSL keeps buffers of this size per connection, and is fastest when
-they fit in the CPU cache."""
+"""The maximum number of bytes that one call to OpenSSL encrypts or decrypts. OpenSSL keeps buffers of this size per
+connection, and is fastest when they fit in the CPU cache."""
 GATHERED_BYTES_MAX: Final = 16 * 1024
-"""The size up to which parts are combined before encryption, because each write makes its own TLS record."""
+"""Small pieces of output are combined up to this size before encryption. Otherwise each piece would become a TLS record
+of its own."""
 
 _RECEIVED: Final = memoryview(bytearray(256 * 1024))
-"""Received ciphertext, valid until the end of the callback."""
+"""The buffer for received ciphertext, which all connections share. Its content is valid only until the end of the
+current socket callback."""
 _ONE_RECORD: Final = _RECEIVED[:RECORD_BYTES_MAX]
 _NOTHING: Final = memoryview(b"")
 _HANDSHAKE: Final = 0x16
@@ -124,18 +126,18 @@ class TlsTransport(asyncio.BufferedProtocol):
             self._create_session(server_name)
         self._raw: asyncio.Transport | None = None
         self._lost_socket: object = None
-        """The socket of a connection that was lost. It is set only while the owner's `connection_lost` runs, so that
-        the owner can still use the open socket, as it can without TLS."""
+        """The socket of a connection that was lost. It is set only while `connection_lost` of the Kafka connection
+        above this TLS layer runs. That method can then still use the open socket, as it can without TLS."""
         self._is_secured = False
         self._is_paused = False
-        """Whether the owner has paused reading."""
+        """Whether the Kafka connection above this TLS layer has paused reading."""
         self._is_socket_paused = False
         self._is_closed = False
-        """Whether the owner has closed the connection."""
+        """Whether the Kafka connection above this TLS layer has closed the transport."""
         self._input = _OPEN
         self._last_read_bytes = 0
         self._held_bytes = 0
-        """The number of received bytes that have not been passed to the owner yet."""
+        """The number of received bytes that have not been passed yet to the Kafka connection above this TLS layer."""
         self._encrypted_bytes = 0
         """The part of `_held_bytes` that is still encrypted: in `_incoming`, or in an incomplete record inside
         OpenSSL.
@@ -273,7 +275,8 @@ class TlsTransport(asyncio.BufferedProtocol):
     # Bytes in.
 
     def _deliver(self, received: memoryview = _NOTHING) -> None:
-        """Decrypts new and buffered input, and passes it to the owner while the owner is reading."""
+        """Decrypts new and buffered input, and passes it to the Kafka connection above this TLS layer. Stops if that
+        connection pauses reading."""
         owner, incoming, decrypt = self._owner, self._incoming, self._decrypt
         has_more, problem, encrypted_bytes = True, "", self._encrypted_bytes
         while has_more and not self._is_paused and self._raw is not None:
@@ -330,8 +333,8 @@ class TlsTransport(asyncio.BufferedProtocol):
         self._pause_socket()
 
     def _resume_or_end(self) -> None:
-        """Continues after the owner has received all buffered input: resumes reading from the socket, or tells the
-        owner that the peer has closed. Does nothing while the owner has paused reading."""
+        """Resumes reading from the socket, or reports that the peer has closed. Called once the Kafka connection above
+        this TLS layer has received all buffered input. Does nothing while that connection has paused reading."""
         if self._is_paused or self._raw is None:
             return
         if self._input is _OPEN:

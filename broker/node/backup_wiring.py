@@ -1,4 +1,4 @@
-"""Creates a broker's backup service. It is imported only if `barnabas.backup.url` is set."""
+"""Creates a broker's backup service. This module is imported only if `barnabas.backup.url` is set."""
 
 from __future__ import annotations
 
@@ -50,8 +50,8 @@ def new_backup_service(
     """Creates the broker's backup service, or raises StartupError if the backup URL is invalid.
 
     `freshness` checks that this node's metadata is up to date, and must be the backup's own instance. The backup first
-    collects log offsets, and then needs metadata that is newer than those. With a shared instance, it could get the
-    result of a check that another component had started earlier.
+    collects log offsets, and then needs metadata that is newer than those offsets. With a shared instance, the backup
+    could get the result of a check that another component had started earlier.
     """
     try:
         location = parse_url(config.barnabas_backup_url or "")

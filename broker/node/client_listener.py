@@ -1,4 +1,5 @@
-"""Describes the listener that applications connect to, on a node that `barnabas init` or `join` has set up."""
+"""Describes the listener that applications connect to. This applies only to nodes that were set up with `barnabas init`
+or `barnabas join`."""
 
 from __future__ import annotations
 
@@ -16,7 +17,8 @@ from protocol.extensions.client_access import CLIENTS_LISTENER, ClientListener
 from protocol.sasl.scram import SCRAM_SHA_512
 
 ISSUERS_MAX: Final = 8
-"""The most certificate issuers that are reported. A longer list might not fit into a DescribeConfigs entry."""
+"""The maximum number of certificate issuers in the node's report on its client listener. A longer list might not fit
+into a DescribeConfigs entry."""
 
 
 class ListenerReport(NamedTuple):

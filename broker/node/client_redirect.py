@@ -1,4 +1,4 @@
-"""Sends the clients of a broker that is cut off from the cluster to the other brokers.
+"""Makes clients move to other brokers when this broker is cut off from the cluster.
 
 Such a broker does not learn that others have taken over, and would tell its consumers forever that there is nothing
 new. But it may also be the last one running, so it keeps serving reads. It does two things to move clients away. It
@@ -23,9 +23,9 @@ logger = logging.getLogger(__name__)
 METADATA_DELAY_S: Final = 1.0
 FIRST_INTERVAL_S: Final = 3.0
 FIRST_PHASE_S: Final = 20.0
-"""The length of the first phase after the broker is cut off from the cluster. In this phase, it closes client
-connections more often (every `FIRST_INTERVAL_S`). If other brokers can take over its partitions at all, they have done
-so by the end of the phase."""
+"""The length of the first phase after the broker is cut off from the cluster. A cut-off broker regularly closes its
+client connections, to make the clients look for other brokers. In the first phase it does so more often, every
+`FIRST_INTERVAL_S`. The phase is long enough for other brokers to take over the partitions, if they can."""
 INTERVAL_S: Final = 10.0
 
 
@@ -72,8 +72,8 @@ class ClientRedirect:
     def _is_internal(self, connection: Connection) -> bool:
         """Whether the connection is from another node or from a command such as `doctor`.
 
-        These callers want this particular broker, so sending them elsewhere makes no sense. Their connections are
-        closed only while one of their requests is waiting.
+        Such callers need this particular broker, so they are not redirected to other brokers when this one is cut off
+        from the cluster. Their connections are closed only while one of their requests is waiting.
         """
         is_inter_broker = connection.listener_name in ("", self._services.config.inter_broker_listener_name)
         return is_inter_broker and connection.client_software_name == SOFTWARE_NAME

@@ -2,9 +2,9 @@
 
 A coordinator's batches are subject to the topic's settings, like any others. The coordinator itself waits for the high
 watermark, so `required_acks` has only one effect. With -1, an append is rejected if there are too few in-sync replicas,
-as in Kafka's transaction coordinator. With 1 it is not, as in Kafka's group coordinator. Reads happen only during a
-load, and move to an executor if they would block. Counterparts: CoordinatorPartitionWriter, and the log's side of
-CoordinatorLoaderImpl.
+as in Kafka's transaction coordinator. With 1, the append is accepted anyway, as in Kafka's group coordinator. The log
+is read only while a coordinator loads its state. A read that would block runs on a thread. Counterparts:
+CoordinatorPartitionWriter, and the log's side of CoordinatorLoaderImpl.
 """
 
 from __future__ import annotations

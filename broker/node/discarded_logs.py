@@ -1,4 +1,5 @@
-"""Marks a broker's discarded logs as stray at its first start after `barnabas keep-history`, before it opens them.
+"""Marks the logs that `barnabas keep-history` has discarded as stray. This happens at the broker's first start after
+that command, before the logs are opened.
 
 That command chooses one of two diverged histories of a cluster. Both use the same offsets and leader epochs for
 different records, so replication cannot reconcile their logs. The metadata of the chosen history names one replica to
@@ -80,9 +81,9 @@ def select_discarded(
 ) -> list[LogFolder]:
     """Returns the logs that must be set aside and copied again after `barnabas keep-history`.
 
-    Raises StartupError if `image` is not the metadata that the operator kept. It also raises if a log has a leader
-    epoch at least as high as its partition's epoch in `image`: the command must raise each partition's epoch above
-    those in the logs.
+    Raises StartupError if `image` is not the metadata that the operator kept. The command must also have given each
+    partition in `image` a leader epoch above all epochs in the partition's log. If it has not, StartupError is raised
+    too.
 
     Logs that the metadata does not assign to this broker are left out, because every start marks those as stray anyway.
     """
@@ -106,7 +107,8 @@ def select_discarded(
 
 
 def describe_missing_space(logs: Sequence[LogFolder], free_bytes: Mapping[str, int]) -> str | None:
-    """Returns an error message if a log directory has no room for a second copy of its logs, otherwise None."""
+    """Returns an error message if a log directory has no room for a second copy of those `logs` that it holds.
+    Otherwise returns None."""
     needed = Counter[str]()
     for log in logs:
         needed[log.log_dir] += log.size
@@ -128,8 +130,8 @@ def set_logs_aside(
     directories: LogDirectories,
     environment: Environment,
 ) -> None:
-    """Renames the logs that `barnabas keep-history` has rejected as stray, so that they are copied again from other
-    brokers.
+    """Marks each log that `barnabas keep-history` has rejected as stray, by renaming its folder. The partitions are
+    then copied again from other brokers.
 
     Blocks on disk I/O. If it raises StartupError, nothing has been changed.
     """

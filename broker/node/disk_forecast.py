@@ -1,4 +1,5 @@
-"""Predicts when a disk will be full, by fitting a least squares line to one day of its free space.
+"""Predicts when a disk will be full, by fitting a straight line (least squares) to the last day's samples of its free
+space.
 
 A shorter period would mislead, because disks fill during the day and retention frees space at night. The trend is not
 extrapolated beyond the point at which retention will stop the growth.
@@ -32,7 +33,8 @@ class DiskForecast:
             self._samples.popleft()
 
     def predict_full_in_s(self) -> float | None:
-        """Returns the predicted seconds until the disk is full, or None if it will not fill. Requires `has_history`."""
+        """Returns the predicted seconds until the disk is full, or None if it will not fill. Call this only if
+        `has_history` is True."""
         from statistics import linear_regression  # Only a node that has run for a day needs it.
 
         now_s, free_bytes = self._samples[-1]

@@ -34,7 +34,8 @@ class DiskMonitor:
         log_dirs: Collection[str],
         list_logs: Callable[[], list[Log]],
     ) -> None:
-        """Creates the monitor. `log_dirs` are the directories with partitions; any other has only the metadata log."""
+        """Creates the monitor. `log_dirs` are the directories that hold partitions. Any other directory in `spaces`
+        holds only the metadata log."""
         self._log_dirs = log_dirs
         self._list_logs = list_logs
         self._spaces = spaces
@@ -60,8 +61,8 @@ class DiskMonitor:
         await self._jobs.stop()
 
     def predict_full_in_s(self) -> dict[str, float | None]:
-        """Returns the predicted seconds until each directory is full, or None if it will not fill. Directories without
-        enough history are left out.
+        """Returns the predicted seconds until each directory is full, by path. The value is None for a directory that
+        is not expected to fill. Directories without enough history are left out.
         """
         return {path: each.predict_full_in_s() for path, each in self._forecasts.items() if each.has_history}
 

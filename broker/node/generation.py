@@ -20,7 +20,8 @@ from storage.files import Files
 
 class NodeGeneration:
     def __init__(self, log: KafkaMetadataLog, stored: str, image: Callable[[], MetadataImage]) -> None:
-        """`stored` is the generation that `read_generation` found on the disk. It may be UNKNOWN."""
+        """`stored` is the id of the backup restore that the node's data comes from, as `read_generation` found it on
+        the disk. It may be UNKNOWN."""
         self._log = log
         self._known = stored
         self._image = image
@@ -38,7 +39,7 @@ class NodeGeneration:
 
 
 def read_generation(files: Files, directory: str, log: KafkaMetadataLog) -> str:
-    """Returns the id of the restore that the directory comes from, or UNKNOWN. Waits for the disk."""
+    """Returns the id of the backup restore that produced the directory's data, or UNKNOWN. Blocks on disk I/O."""
     path = f"{directory}/{RESTORE_GENERATION}"
     if log.end_offset == 0:
         return files.read_bytes(path).decode("ascii", "replace").strip() if files.exists(path) else UNKNOWN

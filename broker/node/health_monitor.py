@@ -1,5 +1,5 @@
-"""Monitors a broker's disks and its connections to peers, reports them to the controller, and reacts to the problems
-that the broker can detect by itself.
+"""Monitors a broker's disks and its connections to other brokers, and reports their health to the controller. Also
+reacts to the problems that the broker can detect by itself.
 
 The controller decides who leads (`broker/controller/impairment.py`). The measured durations of hung writes and failed
 probes restart after a stall of the event loop. So a process that lacks CPU time blames neither its disk nor its peers.
@@ -47,8 +47,8 @@ class HealthMonitor:
         self._probed_cluster: ClusterImage | None = None
         self._probed_voters: VoterSet | None = None
         self._failing_disks: dict[str, float] = {}
-        """The disks that have made this broker impaired, each with the last time that it had a slow write or sync
-        pending.
+        """The disks that were slow while the controller considered this broker too impaired to replicate. Maps each log
+        directory to the last time that a slow write or sync was pending there.
         """
         self._log_throttle = LogThrottle(LOG_INTERVAL_S)
         self._jobs = PeriodicJobs()
@@ -71,7 +71,8 @@ class HealthMonitor:
 
     def should_ask_elsewhere(self, connection: Connection) -> bool:
         """Whether the client should be sent to another broker to look up its coordinator. That is the case if this
-        broker is cut off from the cluster, and was also declared impaired.
+        broker is cut off from the cluster, and the controller had also declared it impaired (by a hung disk or a
+        blocked port).
 
         Only a working controller can declare a broker impaired. So the rest of the cluster is running, and has newer
         metadata than this broker.
@@ -123,8 +124,8 @@ class HealthMonitor:
     def _find_impaired_brokers(self) -> set[int]:
         """Returns the ids of the brokers that must not be offered to consumers as read replicas.
 
-        A broker is included if the controller has declared it impaired, or if it fails this broker's own probes. So are
-        all other brokers on the same machine.
+        A broker is included if the controller has declared it impaired, or if this broker's own test connections
+        (probes) to it fail. All other brokers on the included broker's machine are included too.
 
         The probes are used because the controller's decision comes late, only after it has moved the leaderships, and a
         consumer keeps its read replica for minutes. A wrong probe does little harm: the consumer just reads from the
@@ -147,8 +148,8 @@ class HealthMonitor:
             self._probes.update(cluster, find_targets(cluster, voters, self._services.config))
 
     def _check_disks(self) -> bool:
-        """Logs hung disks, and suspends fetching for replicas on stalled ones. Returns whether any disk is stalled or
-        failing.
+        """Logs hung disks, and suspends fetching for follower replicas on disks that have stalled. Returns whether any
+        disk is stalled, or is in `_failing_disks`.
         """
         disks = self._describe_disks()
         for disk in disks:
@@ -177,8 +178,8 @@ class HealthMonitor:
         """Whether this broker's metadata may be outdated, because it has recently heard from neither the quorum leader
         nor its own followers.
 
-        This becomes true sooner than `_is_cut_off`: at about the earliest time at which another broker could take over
-        this broker's partitions.
+        This becomes true at about the earliest time at which another broker could take over this broker's partitions.
+        That is sooner than `_is_cut_off`.
         """
         is_silent = self._raft.leader_silence_s >= self._services.config.broker_session_timeout_ms / 1000 / 2
         return is_silent and self._has_lost_followers()
@@ -189,7 +190,8 @@ class HealthMonitor:
         return impairment is not None and self.is_impaired and not impairment.can_follow
 
     def _find_unneeded_replicas(self) -> set[Replica]:
-        """Returns the replicas on failing disks whose ISR is large enough without them.
+        """Returns this broker's replicas that are on failing disks, and whose partitions have enough other in-sync
+        replicas.
 
         These replicas must stop fetching. Otherwise an occasional successful sync would let them rejoin the ISR.
         """
@@ -207,8 +209,8 @@ class HealthMonitor:
         return unneeded
 
     def _is_cut_off(self) -> bool:
-        """Whether this broker has lost contact with the cluster for so long that other brokers may have taken over its
-        partitions without it knowing."""
+        """Whether this broker has lost contact with the cluster for a long time. If so, other brokers may have taken
+        over its partitions, and this broker would not know."""
         silence_s = min(self._raft.leader_silence_s, self._loop_monitor.responsive_s)
         if self.is_impaired:
             return silence_s >= self._fault_after_s / 2  # A hung disk also stops the metadata log.

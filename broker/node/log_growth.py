@@ -69,8 +69,8 @@ class LogHistory:
 
 
 class LogGrowth:
-    """Estimates the growth of all logs on one disk. To take a sample, call `add_log` for each log and then
-    `finish_sample`, STEPS_PER_DAY times a day.
+    """Estimates the growth of all logs on one disk. Take a sample STEPS_PER_DAY times a day. To take one, call
+    `add_log` for each log, and then call `finish_sample`.
     """
 
     def __init__(self) -> None:

@@ -3,7 +3,8 @@
 This is the state of a ZooKeeper-mode broker, and of a node that has lost its metadata log. A new cluster on such
 directories would know none of the topics and mark them as stray, as Apache Kafka does. Here the start or the formatting
 is refused, with instructions. A broker-only node may start, because its controllers may know the topics, as in the last
-step of a ZooKeeper migration. The node checks whether they do once it has received their metadata.
+step of a ZooKeeper migration. Once such a node has received the metadata, it checks that the controllers do know the
+topics.
 """
 
 from __future__ import annotations
@@ -40,9 +41,9 @@ def problem_with_lost_metadata(
     """Returns an error message if a controller must not start because its directories have topics but no metadata log.
     Otherwise returns None.
 
-    Normally such a controller may start, because the other controllers may still have the metadata. It is refused in
-    three cases: it is a single-node cluster, a directory comes from a ZooKeeper-mode broker, or `begins_quorum` is set.
-    That flag means that the operator has made it an initial voter of a new quorum.
+    Normally such a controller may start, because the other controllers may still have the metadata. The start is
+    refused in three cases: the cluster has only this node, a directory comes from a ZooKeeper-mode broker, or
+    `begins_quorum` is set. That flag means that the operator has made this controller an initial voter of a new quorum.
     """
     if not config.is_controller:
         return None
@@ -116,7 +117,7 @@ def _is_of_zookeeper(files: Files, directory: str) -> bool:
 
 
 def _topics(files: Files, directory: str) -> list[str]:
-    """Returns the names of the partition folders in a log directory that contain segments.
+    """Looks for partition folders with segments in a log directory, and returns their names.
 
     The list is empty for a directory that cannot be read. Such a directory is taken offline later.
     """

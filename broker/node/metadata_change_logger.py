@@ -1,7 +1,7 @@
 """Logs metadata changes for the operator: created and deleted topics, configuration, and settings without effect.
 
-This is a publisher. Each change gets a line, or many changes one summary. The first image is not reported as a change.
-Values are shown only for keys that are known not to be secret.
+This is a metadata publisher. Each change gets a log line, but many simultaneous changes share one summary line. The
+first image is not reported as a change. Values are shown only for keys that are known not to be secret.
 """
 
 from __future__ import annotations
@@ -25,7 +25,8 @@ logger = logging.getLogger(__name__)
 state_change_logger = logging.getLogger(STATE_CHANGE_LOGGER)
 
 LINES_MAX: Final = 10
-"""The most simultaneous changes of one kind that are logged individually. More are summarized in one line."""
+"""The maximum number of simultaneous metadata changes of one kind that each get a log line. A larger number of changes
+is summarized in one line."""
 VALUE_MAX: Final = 200
 
 _KINDS: Final = {
@@ -54,7 +55,7 @@ class MetadataChangeLogger:
 
 
 def _log_topic_changes(delta: TopicsDelta) -> None:
-    """Logs the topics that were created, extended or deleted."""
+    """Logs the topics that were created, were deleted, or got more partitions."""
     created = [changed for changed in delta.changed.values() if changed.id not in delta.image.by_id]
     deleted = [delta.image.by_id[topic_id].name for topic_id in delta.deleted_topic_ids]
     if len(created) <= LINES_MAX:

@@ -24,7 +24,8 @@ class MigratedIdentity:
         self._task: asyncio.Future[None] | None = None
 
     def settle(self, layers: ConfigLayers) -> None:
-        """Replaces the old meta.properties files, once the dynamic configuration shows that the migration is final."""
+        """Replaces the old Kafka broker's meta.properties files with this node's own. Does so only once the dynamic
+        configuration shows that the migration from ZooKeeper is final."""
         if layers.effective.barnabas_compatible_release is None and self._task is None:
             self._task = self._environment.executor.run(self._keep)
 

@@ -1,11 +1,11 @@
-"""Prevents controllers that have all lost their disks from creating an empty cluster while a backup of the old cluster
-exists.
+"""Prevents the accidental creation of an empty cluster while a backup of the old cluster exists. That could happen
+after all controllers have lost their disks.
 
 A controller without metadata starts an election only after it has seen that there is no backup. It still votes and
 follows a leader, so a running cluster that loses one disk needs no restore.
 
-A single-node cluster is the exception: once it is formatted, it may start empty despite a backup. It is then fenced
-from that backup, and cannot overwrite it. But if the backup lists several brokers, the node waits: some of them may
+A single-node cluster is the exception: once it is formatted, it may start empty despite a backup. The new cluster is
+then not allowed to write to that backup. But if the backup lists several brokers, the node waits: some of them may
 still be running, and its empty metadata would stop them.
 """
 
@@ -44,7 +44,7 @@ async def allow_new_cluster_without_backup(
     """Allows a controller without metadata to create a new cluster, once it is clear that there is no backup to
     restore.
 
-    If there is a backup, or its store cannot be read, the check is repeated. The repetition also ends when the node
+    While there is a backup, or while its store cannot be read, the check is repeated. The checks stop early if the node
     receives metadata from other controllers. Raises StartupError for an invalid URL.
     """
     try:

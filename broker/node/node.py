@@ -21,9 +21,9 @@ controller, or both. Only a broker hosts partitions. On a node that is not a con
 
 Each started component immediately registers its shutdown step (`_down`), so a start that fails half way undoes itself.
 
-A fault sets `failed`, and the code that runs the node must then stop it. Faults are in-memory state that may no longer
-match its log, and the loss of all log directories. Counterpart: KafkaRaftServer, SharedServer, BrokerServer,
-ControllerServer.
+A fault sets `failed`, and the code that runs the node must then stop it. There are two kinds of fault: some in-memory
+state may no longer match its log, or all log directories have failed. Counterpart: KafkaRaftServer, SharedServer,
+BrokerServer, ControllerServer.
 """
 
 from __future__ import annotations
@@ -123,8 +123,8 @@ class Node:
         *,
         gateway: Gateway | None,
     ) -> None:
-        """Creates a node without starting it. Pass `security` if it was created earlier to report configuration
-        errors.
+        """Creates a node without starting it. Pass `security` if the caller has already created that object, in order
+        to report configuration errors early.
         """
         self.gateway = gateway
         self._config = config
@@ -149,7 +149,8 @@ class Node:
         self.page = None if new_page is None else new_page(self)
         self.cluster_file = ClusterFileState(environment.clock)
         self.pending_startup: str | None = None
-        """Why the node does not report itself ready yet although it has started, or None."""
+        """The reason why the node, although started, does not report itself as ready yet. None if there is no such
+        reason."""
         self._down = AsyncExitStack()
         self._down.callback(environment.executor.close)
 
@@ -174,7 +175,7 @@ class Node:
         self._down.push_async_callback(end)
 
     async def start(self) -> None:
-        """Starts the node, and returns once requests will be answered.
+        """Starts the node, and returns once the node can answer requests.
 
         If the start fails, the node is stopped again before StartupError, StorageError or OSError is raised.
         """
@@ -372,8 +373,8 @@ class Node:
         self.broker.server.serve_clients()
 
     async def _read_settings(self) -> None:
-        """Replays the metadata log and loads the topics' settings early, for the startup steps that need them before
-        the first metadata image is published.
+        """Replays the metadata log and loads the topics' settings. Some startup steps need these settings before the
+        first metadata image is published.
         """
         await self._unless_failed(self._until_replayed())
         self.dynamic_config.take(self.quorum.loader.image)
@@ -409,8 +410,8 @@ class Node:
         """Waits until the metadata shows that this process has registered. `incarnation` is the id of this process.
 
         Older metadata describes the broker's previous process, whose unsynced records may have been lost. The broker
-        must not resume leading in the leader epochs of that process. It would write new records at offsets where its
-        followers already have different records with the same epoch.
+        must not resume leading in the leader epochs of that process. Otherwise it could write new records at offsets
+        where its followers already have different records with the same epoch.
 
         Raises RegistrationError or UnsupportedMetadataError.
         """
@@ -441,7 +442,7 @@ class Node:
         """Waits until the metadata log is replayed.
 
         The replay needs an active controller, which says how much of the log is committed. Raises RegistrationError if
-        none responds within initial.broker.registration.timeout.ms.
+        no controller responds within initial.broker.registration.timeout.ms.
         """
         clock, timeout_s = self._environment.clock, self._config.initial_broker_registration_timeout_ms / 1000
         begun_s = clock.monotonic()
@@ -490,7 +491,8 @@ class Node:
         return self.listeners.endpoints
 
     def _registered_endpoints(self, *, is_controller: bool) -> list[RegisteredEndpoint]:
-        """Returns where others find this node: the advertised endpoints, with ports and host name filled in."""
+        """Returns the endpoints that this node registers in the cluster's metadata: the advertised listeners, with the
+        actual ports and host name filled in."""
         config = self._config
         advertised = config.advertised_controller_listeners if is_controller else config.advertised_listeners
         ports = {endpoint.listener_name: endpoint.port for endpoint in self.endpoints}
@@ -654,8 +656,8 @@ class Node:
         return None
 
     def _waits_for(self) -> str | None:
-        """Describes what this node is waiting for from other nodes, such as "the controller to register it". Returns
-        None if it is not waiting."""
+        """Returns what this node needs from other nodes, as a phrase to follow "waiting for". An example is "the
+        controller to register it". Returns None if the node is not waiting."""
         if self._is_stopping or self._fault is not None:
             return None
         if self.quorum.raft.responsive_leader_id is None:

@@ -1,11 +1,12 @@
 """A node's listeners: bound before they are advertised, opened when the node can serve, and reconfigured at run time.
 
-A listener added to `listeners` opens immediately, and a removed one closes with its connections; an existing one keeps
-its address until a restart. Connection limits also change immediately. Controller listeners never change.
+A listener added to `listeners` opens immediately, and a removed listener closes together with its connections. An
+existing listener keeps its address until a restart. Connection limits also change immediately. Controller listeners
+never change.
 
-A broker's listeners accept connections before it is unfenced, because the controller treats a refused connection as a
-dead broker. Clients are served only once the broker is in the cluster's metadata. Counterpart: SocketServer,
-DynamicListenerConfig.
+A broker's listeners accept connections even before the broker is unfenced, because the controller takes a refused
+connection to mean that the broker is dead. Clients are served only once the broker is in the cluster's metadata.
+Counterpart: SocketServer, DynamicListenerConfig.
 """
 
 from __future__ import annotations
@@ -55,7 +56,7 @@ class NodeListeners:
         self._config = config
         self._security = security
         self._bound: dict[str, list[socket.socket]] = {}
-        """The sockets of each listener: one for each address of its host."""
+        """The bound sockets, by listener name. A listener has one socket for each address of its host."""
         self._broker_server: Server | None = None
         self._controller_server: Server | None = None
         self._hosts = HostAddresses(OVERRIDES, self._limit_connections)
@@ -66,7 +67,8 @@ class NodeListeners:
     def bind(self) -> None:
         """Binds the sockets of all listeners.
 
-        Raises StartupError, which names the address and the key."""
+        If that fails, it raises a StartupError that names the address and the configuration key.
+        """
         for endpoint in self._config.listeners:
             try:
                 self._bind(endpoint)
@@ -84,7 +86,8 @@ class NodeListeners:
         await self._open(server, is_controller=True)
 
     async def open_of_broker(self, server: Server) -> None:
-        """Opens the listeners for clients. Connections wait until `server.serve_clients`."""
+        """Starts accepting connections on the broker's listeners. These connections are not served until
+        `server.serve_clients` is called."""
         server.hold_clients()
         self._broker_server = server
         self._limit_connections()
@@ -133,8 +136,8 @@ class NodeListeners:
         task.add_done_callback(self._tasks.discard)
 
     def _bind(self, endpoint: Endpoint, backlog: int | None = None) -> None:
-        """Binds the sockets of one listener. With a `backlog` they also start listening, so that the kernel queues
-        connections from now on.
+        """Binds the sockets of one listener. If `backlog` is given, the sockets also start listening, so that the
+        kernel queues connections from now on.
         """
         sockets = bind_all(endpoint.host, endpoint.port)
         if _serves_localhost(endpoint, self._config):
@@ -221,9 +224,10 @@ def connection_limits(config: NodeConfig, addresses: Mapping[str, frozenset[str]
 
 
 def _listener_limits(config: NodeConfig, room: int) -> Iterator[tuple[str, ListenerLimits]]:
-    """Yields the limits of each listener.
+    """Yields (listener name, connection limits) for each listener.
 
-    They are the node's, unless the listener has its own (listener.name.NAME.max.connections)."""
+    A listener gets the node's limits, unless it has its own (listener.name.NAME.max.connections).
+    """
     for endpoint in config.listeners:
         connections, rate = (
             as_int(config.listener_value(endpoint.listener_name, name))
@@ -243,10 +247,10 @@ def _serves_localhost(endpoint: Endpoint, config: NodeConfig) -> bool:
 
 
 def _set_options(bound: socket.socket, config: NodeConfig) -> None:
-    """Sets the options that accepted connections inherit.
+    """Sets the socket options of a listening socket. The connections that it accepts inherit them.
 
-    These are TCP keepalive, TCP_NODELAY and the configured buffer sizes. Without a configured size, the kernel's own
-    tuning does better than Kafka's default of 100 KB.
+    These are TCP keepalive, TCP_NODELAY and the configured buffer sizes. If no size is configured, none is set, because
+    the kernel's own tuning does better than Kafka's default of 100 KB.
     """
     bound.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     bound.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

@@ -31,7 +31,7 @@ from storage.reserving_files import with_reserves
 logger = logging.getLogger("broker.node.node")
 
 LOADED_AT_ONCE: Final = 32
-"""The number of logs that one executor call opens or closes."""
+"""The number of logs that are opened or closed in one job on a worker thread."""
 NO_EPOCH: Final = -1
 
 
@@ -43,8 +43,8 @@ class NodeLogs:
         self.timers = {path: DiskTimer(path, environment.clock.monotonic) for path in paths}
         files = with_reserves(with_timers(environment.files, self.timers), self.spaces)
         self.environment = environment = environment._replace(files=files)
-        """The environment that all components must use to write to these directories. Its file operations are timed,
-        and can use the disks' reserved space.
+        """The environment that all components must use to write to the node's log directories. Its file operations are
+        timed, and can use the disks' reserved space.
         """
         self._open_segments = OpenSegments.with_files(segment_files_max(raise_descriptor_limit()), _warn_of_file_limit)
         settings = LogSettings(
@@ -62,14 +62,14 @@ class NodeLogs:
         """
         self.cluster_id = ""
         self.previous_broker_epoch = NO_EPOCH
-        """The broker epoch of the previous run, if it shut down cleanly."""
+        """The broker epoch of the previous run if that run ended with a clean shutdown, and otherwise NO_EPOCH."""
         self.is_loaded = False
         self.close_failure: StorageError | None = None
         self.has_load_failure = False
         """Whether a disk failed while the logs were being loaded, even if loading was then cancelled."""
 
     async def open(self, down: AsyncExitStack) -> None:
-        """Locks the directories and reads their identity.
+        """Locks the log directories, and reads the cluster id, node id and directory id stored in each.
 
         If the metadata directory is outside log.dirs, the release of its lock is registered with `down`. `close`
         releases the other locks.

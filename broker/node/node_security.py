@@ -2,7 +2,7 @@
 
 Keys and certificates are read before anything listens, so an error in them fails the start. They are reloaded, for new
 connections, when the configuration or their files change. That runs on a thread, because a key store takes many
-milliseconds to read. Unusable ones are logged, and the old ones stay in use.
+milliseconds to read. If the new keys or certificates are unusable, the error is logged and the old ones stay in use.
 
 Counterpart: the ChannelBuilder part of DynamicBrokerConfig. Kafka does not watch the files.
 """
@@ -55,7 +55,8 @@ FILE_KEYS: Final = ("ssl.keystore.location", "ssl.truststore.location")
 
 
 class _SecuredListener:
-    """A listener with TLS or SASL, on this node, on other nodes, or both."""
+    """The security state for a listener that uses TLS or SASL. This node may listen on it, connect to it on other
+    nodes, or do both."""
 
     def __init__(self, name: str, properties: dict[str, str]) -> None:
         self.name = name
@@ -64,9 +65,9 @@ class _SecuredListener:
         self.outgoing: Outgoing | None = None
         self.is_between_brokers = False
         self.load_controller_state: Callable[[dict[str, str]], TlsState | None] | None = None
-        """A function that loads the TLS keys and certificates for this node's connections to controllers. It is None
-        except on the controller listener. It is used if this node only connects to that listener, and does not listen
-        on it."""
+        """A function that loads the TLS keys and certificates for this node's connections to controllers. The function
+        is set only for the controller listener. It is used if this node connects to other nodes' controller listeners,
+        but has no such listener itself."""
         self.controller_state: TlsState | None = None
         """The TLS keys and certificates with which the node connects to controllers."""
         self.expires_ms = math.inf
@@ -87,7 +88,7 @@ class _SecuredListener:
         return [CertificateExpiry(self.name, *each) for each in find_expiries(state.stores)]
 
     def renew(self, properties: dict[str, str], *, only_check: bool = False) -> None:
-        """Reloads the listener's key and trust stores. On CredentialsError the old ones stay in use."""
+        """Reloads the listener's key and trust stores. If this raises CredentialsError, the old stores stay in use."""
         tls_state = context = controller_state = None
         with _about(self.name):
             if self.incoming is not None:
@@ -119,8 +120,8 @@ class _SecuredListener:
         return None if tls_state is None else tls_state.stores
 
     def with_stores_of(self, config: NodeConfig) -> dict[str, str]:
-        """Returns the listener's properties, with the key and trust store settings taken from `config`. The other
-        properties cannot change while the listener is open.
+        """Returns the listener's properties, with the key and trust store settings taken from `config`. Only these
+        settings are taken, because the other properties cannot change while the listener is open.
         """
         stores = {key: text for key, text in config.listener_properties(self.name).items() if key in STORE_KEYS}
         return {key: text for key, text in self.properties.items() if key not in STORE_KEYS} | stores
@@ -128,8 +129,8 @@ class _SecuredListener:
 
 class NodeSecurity:
     def __init__(self, config: NodeConfig, environment: Environment, image: Callable[[], MetadataImage]) -> None:
-        """Loads the keys and certificates of all listeners, or raises StartupError. `image` returns the metadata with
-        the users, and is not called before the first authentication.
+        """Loads the keys and certificates of all listeners, or raises StartupError. `image` returns the metadata in
+        which users are looked up. It is not called before the first authentication.
         """
         self._image = image
         self._config = config
@@ -180,15 +181,16 @@ class NodeSecurity:
         self._controller_listener = secured
 
     def voter_conditions(self) -> Conditions:
-        """Returns the warnings about this node's certificate that it reports to the quorum: whether the certificate for
-        connections to controllers has expired, or is overdue for renewal."""
+        """Returns the certificate warnings that this node reports to the quorum. They say whether the certificate with
+        which the node connects to controllers has expired, or is overdue for renewal."""
         listener = self._controller_listener
         if listener is None or listener.overdue_ms >= self._now_ms():
             return ()
         return (Tag.CERTIFICATE_EXPIRED if listener.expires_ms < self._now_ms() else Tag.CERTIFICATE_EXPIRING,)
 
     def find_expiries(self) -> list[CertificateExpiry]:
-        """Returns the expiry dates of the certificates in use, which may differ from those in the files."""
+        """Returns the expiry dates of the certificates that the node has loaded. The files on disk may have different
+        certificates by now."""
         return [
             each
             for secured in self._secured.values()
@@ -198,8 +200,8 @@ class NodeSecurity:
         ]
 
     def inspect_client_listener(self) -> ListenerReport | None:
-        """Returns a report on the listener for applications. None unless `barnabas init` or `join` has set the
-        node up.
+        """Returns a report on the listener that applications connect to. Returns None unless the node was set up with
+        `barnabas init` or `barnabas join`.
         """
         if not self._config.barnabas_cluster_id:
             return None
@@ -214,7 +216,7 @@ class NodeSecurity:
     def _state_as_server(self, properties: dict[str, str]) -> TlsState | None:
         """Loads the TLS keys and certificates in `properties` as a server would use them.
 
-        Returns None if they are enough only for a client, such as a trust store without a key.
+        Returns None if the settings are enough only for a client, for example if there is a trust store but no key.
         """
         from broker.security.tls_state import load_tls_state  # only needed with TLS
 
@@ -262,7 +264,7 @@ class NodeSecurity:
         return SaslListenerConfig(secured.name, secured.properties, self._read, login_context)
 
     def _login(self, secured: _SecuredListener, mechanism_key: str) -> Login:
-        """Returns this node's credentials for the listeners of other nodes. Raises CredentialsError."""
+        """Returns the SASL credentials with which this node logs in to other nodes. Raises CredentialsError."""
         from credentials.sasl_login import NoLogin, SaslLogin
         from credentials.sasl_properties import SaslProperties
 
@@ -318,7 +320,8 @@ class NodeSecurity:
                     raise ConfigError(str(error)) from None
 
     def reconfigure(self, layers: ConfigLayers) -> None:
-        """Starts reloading, in the background, the key and trust stores that a new configuration has changed."""
+        """Reloads the key and trust stores whose settings have changed in the new configuration. The reload runs in the
+        background."""
         self._config = layers.effective
         for secured in self._secured.values():
             if secured.with_stores_of(self._config) != secured.properties:

@@ -1,8 +1,8 @@
 """A marker file that keeps a node from starting again after it has wrongly acted as the quorum's only voter
 (`raft/outdated_voter.py`, `second_quorum.py`).
 
-The node stops when it detects that mistake. Without the marker, a supervisor would restart it, and it would accept
-writes for a moment each time.
+The node stops when it detects that mistake. Without the marker, a supervisor would keep restarting the node, which
+would accept writes for a moment each time.
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ def store_outdated(files: Files, log_dir: str, reason: str) -> None:
 
 
 def refuse_if_outdated(files: Files, log_dir: str) -> None:
-    """Raises StartupError if the directory has the marker file which says that this node once wrongly acted as the
-    quorum's only voter."""
+    """Raises StartupError if this node once wrongly acted as the quorum's only voter. A marker file in `log_dir`
+    records that."""
     path = f"{log_dir}/{OUTDATED_VOTER}"
     if files.exists(path):
         reason = files.read_bytes(path).decode(errors="replace").strip()

@@ -79,9 +79,10 @@ IsRefused = Callable[[str, int, float], Awaitable[bool]]
 class MajorityMonitor:
     """Detects, during shutdown, that the controller quorum has lost its majority.
 
-    When a whole cluster is stopped, its last nodes have no quorum, so a controlled shutdown cannot complete. This is
-    certain once so many controllers refuse connections that the rest, including this node, are a minority of the
-    voters. A hung or unreachable controller does not refuse, so the node waits for it.
+    When a whole cluster is stopped, its last nodes have no quorum, so a controlled shutdown cannot complete.
+    Controllers that refuse connections are known to be down. The majority is lost once the remaining voters, including
+    this node, are a minority. A hung or unreachable controller does not refuse connections, so the node keeps waiting
+    for it.
 
     Apache Kafka has no counterpart: its last node waits for a controller until the shutdown times out.
     """
@@ -273,7 +274,7 @@ class QuorumMember:
 
     @property
     def traffic(self) -> Traffic:
-        """The traffic of this node's requests to other members."""
+        """The traffic counters for this node's requests to other members of the quorum."""
         return self._transport.traffic
 
     @property
@@ -293,8 +294,8 @@ class QuorumMember:
         return await self._scrubber.scrub()
 
     def check_generation(self, connection: Connection) -> None:
-        """Raises CloseConnectionError if the connection is from a node whose data comes from a different backup restore
-        than this node's."""
+        """Raises CloseConnectionError if the connected node's data and this node's data come from different backup
+        restores."""
         try:
             check_generation(self.generation(), connection.generation)
         except OtherGenerationError as error:
@@ -305,7 +306,8 @@ class QuorumMember:
     def install_last_publishers(self) -> None:
         """Installs the metadata publishers that must run last, such as the controller.
 
-        The controller then responds to a request only after the rest of this node has seen its change.
+        The controller then responds to a request only after the rest of this node has seen the request's metadata
+        change.
         """
         last: list[Publisher] = [self.snapshots]
         if self._registrar is not None and self.controller is not None:
@@ -315,8 +317,9 @@ class QuorumMember:
     def _register_controller(self) -> None:
         """Registers the controller as soon as the metadata.version is known.
 
-        On a node that is also a broker, this does not wait for the first published image, which comes only after the
-        broker's registration. The two registration records can then be synced together.
+        On a node that is also a broker, the first metadata image is published only after the broker's registration.
+        This method does not wait for that image, so that the controller's and the broker's registration records can be
+        synced to disk together.
         """
         if self._registrar is None or self._registrar.has_begun:
             return
@@ -438,9 +441,10 @@ def _quorum_config(
 
 
 def _append_linger_ms(config: NodeConfig) -> int:
-    """Returns how long metadata appends wait to be batched with others: 0 unless the user has set it.
+    """Returns how long an append to the metadata log waits for further appends to batch with. This is 0 unless the user
+    has configured a value.
 
-    Apache Kafka's default would delay a lone request.
+    Apache Kafka's default is not used, because it would delay a request even if no other request follows.
     """
     return config.controller_quorum_append_linger_ms if APPEND_LINGER in config.original else 0
 

@@ -1,8 +1,8 @@
 """Records failed logins, denied requests and crashes in the table of refusals, and reports the entries whose cause
 still exists.
 
-Successful requests are not recorded, so they cannot show that a cause has been fixed. Instead, each report checks the
-table's rows against the current ACLs, limits and sessions.
+Successful requests are not recorded, so the table itself cannot show that a cause has been fixed. Instead, each report
+checks the table's rows against the current ACLs, limits and sessions.
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ if TYPE_CHECKING:
     from broker.security.origin import Origin
 
 CRASH_PERIODS: Final = 4
-"""How long a crash is reported, as a number of periods (`PERIOD_S` in `broker/environment/refusals.py`). Older crashes
-are ignored."""
+"""How long the node keeps reporting a crash, as a number of periods (`PERIOD_S` in `broker/environment/refusals.py`).
+Older crashes are ignored."""
 _REGISTRY_ADDRESS: Final = "127.0.0.1"
 _MECHANISMS: Final = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER", "GSSAPI")
 """The SASL mechanism names that may be recorded for a failed login. Other names are not recorded, because an
@@ -94,7 +94,7 @@ class RefusalMonitor:
         """Returns the refused requests whose cause has not been fixed. Each comes with the ACLs and SCRAM details that
         explain it.
 
-        Rows that count as problems come first, because a response that is too long is cut at the end.
+        Refusals that count as problems come first in the list, because its end is dropped if the response is too long.
         """
         rows = sorted(self.find_unsolved(), key=lambda each: not each.is_problem)
         return [
@@ -105,8 +105,8 @@ class RefusalMonitor:
         ]
 
     def _find_iterations(self, key: RefusalKey) -> dict[str, int] | None:
-        """Returns the SCRAM iteration count per mechanism for the user of a failed login, or None for another kind of
-        refusal.
+        """If `key` stands for a failed login, returns the iteration counts of that user's SCRAM credentials, by
+        mechanism. Returns None for any other kind of refused request.
 
         The command that is suggested for resetting the user's password depends on these counts.
         """
@@ -117,8 +117,8 @@ class RefusalMonitor:
         return {name: each.iterations for name, each in found.items() if each is not None}
 
     def _find_session_ages_s(self) -> dict[tuple[str, str], float]:
-        """Returns the seconds since the login of each client's newest connection, keyed by (principal, client
-        address)."""
+        """Returns, for each client, how many seconds ago its newest connection logged in. The keys are (principal,
+        client address)."""
         now_s = self._node.clock.monotonic()
         connections = self._server.connections
         return {

@@ -60,7 +60,8 @@ CRASHES_MAX: Final = 100
 class SyncedTopics(msgspec.Struct, frozen=True):
     """The set of topics that are synced to disk before each acknowledgement.
 
-    If `by_default` is true, these are all topics except `exceptions`. Otherwise they are only the `exceptions`.
+    If `by_default` is true, all topics are synced except those in `exceptions`. Otherwise only the topics in
+    `exceptions` are synced.
     """
 
     by_default: bool = False
@@ -78,18 +79,19 @@ class PendingRegistration(msgspec.Struct, frozen=True):
 
 
 class RunState(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The content of the run state file: the evidence of which logs are complete after an unclean stop."""
+    """The content of the run state file, which a running broker keeps in each log directory. After an unclean shutdown,
+    the next start uses it to tell which logs have lost no records."""
 
     broker_epoch: int
     page_cache_id: str | None
     synced: SyncedTopics
     damaged: tuple[TopicPartition, ...] = ()
-    """The logs that an earlier start found to have lost records. That start has repaired the logs, which can erase the
-    signs of the loss, so it is remembered here."""
+    """The logs that an earlier start found to have lost records. That start has also repaired the logs, and a repair
+    can erase the signs of the loss. So the loss is remembered here."""
     pending: PendingRegistration | None = None
     crashes_ms: tuple[int, ...] = ()
-    """The times of the starts after a crash, since the last clean shutdown. They are not used to decide which logs are
-    intact."""
+    """The times at which the broker has started after a crash. Only crashes since the last clean shutdown are listed.
+    They are not used to decide which logs are intact."""
 
 
 _NO_PROOF: Final = RunState(-1, None, SyncedTopics())
@@ -107,8 +109,8 @@ def _resolve_registration(state: RunState, registration: BrokerRegistration | No
 
 
 class RunStateFile:
-    """Manages the run state file, which proves that an unclean stop lost no records. At startup it checks the previous
-    run's file, and afterwards keeps the current one up to date.
+    """Manages the run state file, which proves that an unclean stop lost no records. At startup, this class checks the
+    file that the previous run has left. Afterwards it keeps the file up to date for the current run.
     """
 
     def __init__(
@@ -121,8 +123,8 @@ class RunStateFile:
     ) -> None:
         """Creates the manager of the file.
 
-        `is_synced` says whether a topic is synced before each acknowledgement. For a topic that does not exist, it must
-        return the default for new topics.
+        `is_synced` says whether a topic is synced before each acknowledgement. For a topic that does not exist,
+        `is_synced` must return the default for new topics.
         """
         self._files = environment.files
         self._clock = environment.clock
@@ -136,7 +138,7 @@ class RunStateFile:
         self._broker_epoch: int | None = None
         self._written = SyncedTopics()
         self._previous: dict[str, RunState] = {}
-        """The previous run's state files as this start found them, by log directory."""
+        """The contents of the run state files that the broker's previous process has left, by log directory."""
         self._is_withdrawn = False
         self._is_due = False
         self._task: asyncio.Task[None] | None = None
@@ -144,11 +146,11 @@ class RunStateFile:
     # ---- the previous run
 
     async def prepare_load(self, clean_epoch: int) -> None:
-        """Reads the previous run's files. Call this before the logs are loaded.
+        """Reads the run state files that the broker's previous process has left. Call this before the logs are loaded.
 
         `clean_epoch` is the broker epoch from the clean shutdown file, or negative if the last shutdown was not clean.
-        Loading the logs removes that file. So this first records the clean shutdown in the run state file, in case this
-        start is killed.
+        Loading the logs removes the clean shutdown file. So this method first records the clean shutdown in the run
+        state file, in case the process is killed during this start.
         """
         if clean_epoch < 0:
             await self._executor.run(self._read_previous)
@@ -171,8 +173,8 @@ class RunStateFile:
                 self._previous[directory.path] = msgspec.json.decode(data, type=RunState)
 
     async def find_intact_logs(self, image: MetadataImage, shortened: set[TopicPartition]) -> IntactLogs | None:
-        """Returns the logs that provably lost no records, or None if the previous run left no usable evidence. Call
-        this once the logs are recovered.
+        """Returns the logs that provably lost no records, or None if the previous run left no usable run state file.
+        Call this once the logs are recovered.
 
         `shortened` lists the logs that are already known to have lost records. The result is also stored, so that the
         next start reaches the same result if this start is killed.
@@ -219,8 +221,8 @@ class RunStateFile:
     def _pass_on(self, states: dict[LogDirectory, RunState], damaged: set[TopicPartition]) -> None:
         """Rewrites the run state files of the previous run, adding the logs that have lost records (`damaged`).
 
-        The files keep the previous run's page cache ids. If they got the current ids, the next start would not notice a
-        reboot between the previous run and this one.
+        Each file has an id of the page cache, which changes at a reboot. The files keep the previous run's ids. If they
+        got the current ids, the next start would not notice a reboot between the previous run and this one.
         """
 
         def after_recovery(directory: LogDirectory) -> RunState:
@@ -264,8 +266,8 @@ class RunStateFile:
         await self._executor.run(self._write, broker_epoch, self._written, False)
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
-        """Rewrites the run state file if the set of synced topics has changed. This must run after the replica
-        publisher.
+        """Rewrites the run state file if the set of topics that are synced before each acknowledgement has changed.
+        This must run after the metadata publisher that updates the replicas.
         """
         changed = () if delta.topics_delta is None else delta.topics_delta.changed.values()
         names = ("", *(topic.name for topic in changed))
@@ -298,7 +300,8 @@ class RunStateFile:
         return self._write_states(lambda each: RunState(broker_epoch, self._page_cache_id(each), synced), is_durable)
 
     def _write_states(self, state_of: Callable[[LogDirectory], RunState], is_durable: bool) -> bool:
-        """Writes the file in each online directory, synced if `is_durable`. Returns whether all were written."""
+        """Writes the run state file in each online log directory, and syncs it if `is_durable` is set. Returns whether
+        all files were written."""
         if self._is_withdrawn:
             return False
         try:
@@ -332,8 +335,8 @@ class RunStateFile:
     def _remove(self) -> None:
         """Removes the run state file from each log directory where that is possible.
 
-        It does not matter if the file stays on a failed disk. The next start trusts the files only if all directories
-        have one.
+        It does not matter if the file stays on a failed disk. The next start trusts these files only if every log
+        directory has one.
         """
         for directory in (*self._directories.online, *self._directories.offline):
             with suppress(OSError):

@@ -14,8 +14,8 @@ from protocol.extensions.saturation_status import Saturation, SaturationStatus
 INTERVAL_S: Final = 10.0
 SAMPLES: Final = 18
 HIGH_SAMPLES_MIN: Final = 15
-"""The number of recent samples that must be high for a resource to count as saturated. A burst, such as the start of
-many applications, affects only a few samples.
+"""A resource such as CPU or memory counts as saturated only if at least this many recent samples show high usage. A
+burst, such as the start of many applications, affects only a few samples.
 """
 CPU_HIGH: Final = 0.85
 MEMORY_HIGH: Final = 0.7
@@ -36,7 +36,7 @@ class Sample(NamedTuple):
     level: float
     users: Counter[str]
     total: int
-    """The total use of the resource, against which each user's share is computed."""
+    """The total use of the resource. Each user's share is computed as a fraction of this total."""
 
 
 class LevelHistory:

@@ -1,4 +1,5 @@
-"""Connects the time series to the node's counters and to its disk."""
+"""Sets up the recording of the console's time series: connects the recorder to the node's counters, and to a file on
+the node's disk."""
 
 from __future__ import annotations
 
@@ -25,7 +26,7 @@ _ROUTINE_CODES: Final = frozenset(
 """The error codes that are normal protocol steps, and so do not count as failed requests."""
 _NEGOTIATIONS: Final = (API_VERSIONS, SASL_HANDSHAKE)
 """The APIs whose errors do not count as failed requests, because clients learn the supported versions and SASL
-mechanisms from them.
+mechanisms from these errors.
 """
 
 

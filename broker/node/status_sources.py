@@ -1,7 +1,7 @@
 """The functions that supply each node status listed in `protocol/extensions/node_status.py`.
 
-A source returns None while the node has nothing to report. Sources are called only for requests, so they may name
-components that the node creates later.
+A source returns None while the node has nothing to report. A source is called only when a request asks for its status,
+so it may refer to components that the node creates later.
 """
 
 from __future__ import annotations

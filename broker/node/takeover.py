@@ -43,7 +43,8 @@ logger = logging.getLogger(__name__)
 
 
 def take_over(config: NodeConfig, files: Files, new_uuid: Callable[[], Uuid]) -> None:
-    """Converts the node's directories for the migrated cluster, unless that is done. Raises StartupError or OSError."""
+    """Converts a ZooKeeper-mode broker's log directories for use by this node. Does nothing if they are already
+    converted. Raises StartupError or OSError."""
     cluster_id, source = config.barnabas_migrated_cluster, config.barnabas_migrated_metadata
     if not cluster_id or not source:
         return
@@ -122,7 +123,8 @@ def _directory_id(files: Files, config: NodeConfig, cluster_id: str, directory: 
 
 
 def _done_with(files: Files, directory: str) -> str | None:
-    """Returns the name of the snapshot with which the directory was last migrated, or None if it never was."""
+    """Returns the name of the metadata snapshot with which the directory was last migrated from ZooKeeper. Returns None
+    if the directory was never migrated."""
     try:
         return files.read_bytes(f"{directory}/{MIGRATION_DONE}").decode(errors="replace")
     except FileNotFoundError:
@@ -130,8 +132,8 @@ def _done_with(files: Files, directory: str) -> str | None:
 
 
 def _refuse_older(files: Files, directory: str, snapshot_id: OffsetAndEpoch) -> None:
-    """Raises StartupError if the directory was converted by a later migration than the snapshot's. That happens if the
-    cluster was rolled back to ZooKeeper and migrated again.
+    """Raises StartupError if the snapshot `snapshot_id` is from an earlier ZooKeeper migration than the one that
+    converted the directory. That happens if the cluster was rolled back to ZooKeeper and migrated again.
     """
     done = parse_file_name(_done_with(files, directory) or "")
     if done is not None and done.snapshot_id.epoch > snapshot_id.epoch:
@@ -142,8 +144,8 @@ def _refuse_older(files: Files, directory: str, snapshot_id: OffsetAndEpoch) -> 
 
 
 def _refuse_another(files: Files, directory: str, snapshot_id: OffsetAndEpoch) -> None:
-    """Raises StartupError if `snapshot_id` is not the migration snapshot from which this node first started, but
-    another one of the same cluster. Starting from it would lose the metadata that was committed since.
+    """Raises StartupError if this node has already started from a different migration snapshot of the same cluster.
+    Starting over from `snapshot_id` would lose the metadata that was committed since then.
     """
     name = _done_with(files, directory) or ""
     done = parse_file_name(name)

@@ -1,4 +1,5 @@
-"""Decides when the node may change the tiered store, given the state of the backup and `barnabas.read.only`."""
+"""Decides when the node may write to or delete from tiered storage. That depends on the state of the backup, and on
+`barnabas.read.only`."""
 
 from __future__ import annotations
 

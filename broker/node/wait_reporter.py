@@ -1,4 +1,5 @@
-"""Reports why a node is waiting, at startup or after losing its controllers, in the log and through /readyz.
+"""Reports why a node is waiting, in the log and through /readyz. A node may wait at startup, or after it has lost
+contact with the controllers.
 
 Counterpart: FutureUtils.waitWithLogging.
 """
@@ -22,7 +23,8 @@ class WaitReporter:
     def __init__(
         self, peer_errors: PeerErrorLog, what: Callable[[], str | None], is_started: Callable[[], bool]
     ) -> None:
-        """Creates the reporter. `what` describes what the node is waiting for, or returns None if it is not waiting."""
+        """Creates the reporter. The function `what` returns a description of what the node is waiting for, or None if
+        the node is not waiting."""
         self._peer_errors = peer_errors
         self._what = what
         self._is_started = is_started

@@ -8,8 +8,9 @@ second count as one; a later one exits immediately (`stop_signals.py`). A separa
 (`broker/environment/output.py`), so a blocked log pipe does not stop the broker.
 
 A node formats its own directories only if it is the only voter, or if `CLUSTER_ID` names the cluster. Otherwise it
-waits for the operator, because two nodes could each form a cluster of their own. It never starts a new cluster over
-topics that no metadata log knows (`broker/node/lost_metadata.py`), because they would all become strays.
+waits for the operator, because two nodes could each form a cluster of their own. A node never starts a new cluster in
+directories that have topics but no metadata log (`broker/node/lost_metadata.py`), because all of their partitions would
+be marked as stray.
 
 Startup is fast because it imports little and compiles nothing: message classes and compression libraries load on first
 use. `tests/features/clients/test_start.py` lists the modules that a ready node must not have loaded.

@@ -1,4 +1,5 @@
-"""Applies the file of `barnabas.apply.file` when a broker starts.
+"""Applies the cluster file when a broker starts. That file is named by `barnabas.apply.file`, and declares topics,
+users, ACLs and other settings.
 
 A child process does the work (`commands/cluster_file/for_node.py`), so the node never loads the YAML and schema
 libraries. Every broker applies the file, because any may be the first to start.
@@ -7,13 +8,14 @@ A broker that has no user topics reports ready only after it has applied the fil
 are already formatted, so a restart cannot make a new cluster ready without the file. A broker that has user topics
 never waits, so that a bad file cannot keep data offline.
 
-Once the file has been applied, the broker makes no further changes. To keep its reported status accurate, it compares
-the file with the cluster again when the file is edited. While the two differ, it also compares them after metadata
-changes, because someone may have run `barnabas apply`.
+Once the file has been applied, the broker makes no further changes. But when the file is edited, the broker compares it
+with the cluster again, to keep the reported status accurate. While the file and the cluster differ, the broker also
+compares them after metadata changes, because someone may have run `barnabas apply`.
 
-An empty broker that joins a cluster with topics waits for only one attempt. With `--processes`, only the first node
-applies the file. Every node's ready line waits for that, but the other nodes' `/readyz` does not. A new cluster creates
-users and ACLs before it checks the schemas, because the registry may need them.
+If an empty broker joins a cluster that has topics, its readiness waits for only one attempt to apply the file. With
+`--processes`, only the first node applies the file. Every node's ready line waits for that, but the other nodes'
+`/readyz` does not. A new cluster creates users and ACLs before it checks the schemas, because the registry may need
+them.
 """
 
 from __future__ import annotations
@@ -47,8 +49,8 @@ logger = logging.getLogger(__name__)
 
 COMMAND: Final = "apply-for-node"
 DELAYS_READINESS: Final = "BARNABAS_DELAYS_READINESS"
-"""The environment variable that is set in the child process while the node's readiness waits for the cluster file to be
-applied.
+"""An environment variable of the child process that applies the cluster file. It is set if the node does not report
+ready until that file has been applied.
 
 The container image's health check looks for a process with this variable, because there is no /readyz when metrics are
 off.
@@ -58,8 +60,8 @@ RETRY_NEW_MAX_S: Final = 2.0
 RETRY_MAX_S: Final = 60.0
 WATCH_S: Final = 1.0
 COMPARE_PAUSE_FACTOR: Final = 5
-"""The pause after comparing the file with the cluster, as a multiple of the comparison's duration. Without a pause,
-metadata that keeps changing would cause constant comparisons.
+"""The pause after comparing the cluster file with the cluster's actual state, as a multiple of the comparison's
+duration. Without a pause, metadata that keeps changing would cause constant comparisons.
 """
 PEER_TIMEOUT_S: Final = 5.0
 _NO_RECORDS: Final = frozenset({*INTERNAL_TOPICS, METADATA_TOPIC_NAME})
@@ -81,7 +83,8 @@ class ClusterFile:
         self._state = node.cluster_file
         self._state.defers_auto_creation = True
         self._modified: dict[str, int | None] = {self._file: None}
-        """The modification times of the file and its schemas at the last attempt."""
+        """The modification times of the cluster file and of the schema files that it names, by path. They date from the
+        last attempt to apply or compare the file."""
         self._compared: object = None
         """The cluster's topics, ACLs and other metadata that a cluster file can declare, as of the last time that the
         file was applied or compared. If the current metadata differs from this, another comparison may be due."""
@@ -95,7 +98,8 @@ class ClusterFile:
         self._publish(ApplyReport(problems=["the broker is starting"], is_temporary=True))
 
     async def prepare(self) -> None:
-        """Starts the child process, which loads its code while the node starts."""
+        """Starts the child process that will apply the cluster file, so that the child can import its code while the
+        node is starting."""
         if self._child is None:
             marks = {DELAYS_READINESS: "1"} if self._node.pending_startup else {}
             self._child = await start_child_process(self._environment.executor, COMMAND, defaults=marks)

@@ -11,7 +11,7 @@ from config.node_config import NodeConfig
 
 
 def configured_levels(config: NodeConfig, options: argparse.Namespace, environ: Mapping[str, str]) -> dict[str, int]:
-    """Returns the level of each subsystem. Raises ConfigError."""
+    """Returns the configured log level of each subsystem. Raises ConfigError."""
     texts = [environ.get(LEVEL_VARIABLE, ""), *config.barnabas_log_level]
     if not any(each.startswith(f"{LOG_LEVEL_KEY}=") for each in options.override):
         texts.reverse()  # The variable overrides the file.

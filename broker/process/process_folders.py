@@ -65,7 +65,7 @@ def problem_with_processes(first: NodeConfig, files: Files, *, begins_quorum: bo
 
 
 def _move(directory: str, aside: str, folder: str) -> str:
-    """Returns the command that moves a directory's files, including hidden ones."""
+    """Returns a shell command with which the operator can move a directory's files, including hidden ones."""
     return f"  mv {directory} {aside} && mkdir {directory} && mv {aside} {folder}"
 
 

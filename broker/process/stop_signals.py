@@ -4,7 +4,7 @@ One stop often sends several signals: timeout(1) signals the command and then it
 signal, systemd signals every process of a service, and `--processes` signals its nodes again. So signals within a
 second of the first count as one request. A later signal exits without a clean shutdown.
 
-SIGHUP counts unless it was ignored at startup, as under nohup(1).
+SIGHUP is a stop signal too, unless the process was started with SIGHUP ignored, as under nohup(1).
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 SAME_REQUEST_S: Final = 1.0
 PARENT_CHECK_INTERVAL_S: Final = 1.0
 PARENT: Final = "BARNABAS_PARENT"
-"""The variable with the supervisor's process id, for nodes under `--processes`."""
+"""The environment variable that gives the supervisor's process id to each node under `--processes`."""
 
 
 class SignalAction(Enum):
@@ -52,13 +52,14 @@ class ShutdownRequest:
 
 
 def has_parent() -> bool:
-    """Whether this node runs under `--processes`, whose supervisor kills it if a clean shutdown takes too long."""
+    """Whether this node runs under the supervisor of `--processes`. The supervisor kills the node if a clean shutdown
+    takes too long."""
     return os.environ.get(PARENT) == str(os.getppid())
 
 
 def stop_with_parent(loop: asyncio.AbstractEventLoop, parent: int) -> None:
-    """Arranges for this process to get SIGTERM when its parent exits. It is for systems other than Linux, where
-    `processes.py` cannot ask the kernel to do that.
+    """Arranges for this process to get SIGTERM when its parent exits. This is needed only on systems other than Linux.
+    On Linux, `processes.py` asks the kernel to send the signal.
     """
     if os.getppid() != parent:
         os.kill(os.getpid(), signal.SIGTERM)

@@ -1,7 +1,8 @@
-"""A broker's time series in memory: ring buffers of periods, the topic and group names, and the start times. Pure.
+"""A broker's time series in memory: ring buffers of periods, the topic and group names, and the broker's start times.
+Does no I/O.
 
 A period's slot in its ring buffer is computed from its time. So while the clock is wrong, only the slots written during
-that time are overwritten. If a minute occurs twice, its counts are added up.
+that time are overwritten. If a minute occurs twice because the clock was set back, its counts are added up.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from protocol.extensions.series_call import GROUPS_MAX, POINTS_KEPT, TOPICS_MAX
 
 STARTS_MAX: Final = 200
 NAMES_PER_ROW: Final = 2
-"""How many topic or group names the catalog keeps, as a multiple of the maximum number of series.
+"""How many topic or group names are kept for the console's time series, as a multiple of the maximum number of series.
 
 The extra names are those of deleted topics and groups, whose old samples still exist. When a name is dropped, its
 samples are added to the `OTHERS` row, the sum of everything without a series of its own.
@@ -28,10 +29,9 @@ TIMING_TOLERANCE: Final = 0.1
 """The fraction of the sampling interval by which a sample may be early or late."""
 
 Names: TypeAlias = Mapping[str, frozenset[str] | None]
-"""Maps each topic or group name to the topics that a user must be allowed to describe, in addition to the named
-resource, to see its time series.
-
-For a group, these are the topics that the group reads. None means that the user must be allowed to describe all topics.
+"""Maps the name of each topic or group to a set of further topics. To see the time series of the topic or group, a user
+needs the Describe permission on it and on all topics in the set. For a group, the set has the topics that the group
+reads. None means that the user must be allowed to describe all topics.
 """
 
 
@@ -46,8 +46,8 @@ class Catalog(msgspec.Struct, frozen=True, array_like=True, tag=2):
     group's lag may include that topic. Catalogs written by 0.7.0 lack this field."""
 
     def merge(self, later: Catalog, last_minute: int) -> Catalog:
-        """Returns a new catalog that combines this one with a `later` one. This catalog covers the time up to
-        `last_minute`.
+        """Returns a new catalog of topic and group names that combines `self` with a `later` catalog. `last_minute` is
+        the number of the last minute that `self` covers.
         """
         groups = _merge_names(self.groups, later.groups, NAMES_PER_ROW * GROUPS_MAX)
         former_topics = dict(self.former_topics)
@@ -66,7 +66,7 @@ class Catalog(msgspec.Struct, frozen=True, array_like=True, tag=2):
 
 
 def _merge_names(earlier: Names, later: Names, limit: int) -> Names:
-    """Merges two sets of names, and keeps the `limit` most recently used."""
+    """Merges two mappings of topic or group names. Keeps only the `limit` names that were used most recently."""
     merged = dict(earlier)
     for name, topics in later.items():
         known = merged.pop(name, topics)
@@ -79,10 +79,11 @@ def _merge_names(earlier: Names, later: Names, limit: int) -> Names:
 class SeriesHistory:
     def __init__(self, interval_ms: int) -> None:
         self.interval_ms = interval_ms
-        """The sampling interval, called a "minute" throughout. Only tests change it."""
+        """The time between two samples. The code calls this interval a "minute", because only tests use another
+        length."""
         self.catalog = Catalog()
         self.open_minute = 0
-        """The number of the current minute, which the next sample will complete."""
+        """The number of the minute that is being counted now. The next sample completes that minute."""
         self.is_loading = False
         self._rings: dict[int, dict[int, PeriodValues]] = {each: {} for each in POINTS_KEPT}
 
@@ -94,7 +95,8 @@ class SeriesHistory:
         return period if period is not None and period.number == number else None
 
     def put(self, period: PeriodValues) -> PeriodValues:
-        """Stores a period in its slot of the ring buffer, replacing what was there, and returns the stored copy."""
+        """Stores the values of one period (a minute or a quarter of an hour) in the period's slot of the ring buffer.
+        Replaces the slot's old content, and returns the stored copy."""
         if (before := self.find(period.resolution, period.number - 1)) is not None:
             topics, groups = period.topics.share_ids(before.topics), period.groups.share_ids(before.groups)
             brokers = before.brokers if before.brokers == period.brokers else period.brokers
@@ -109,7 +111,8 @@ class SeriesHistory:
         self.catalog = self.catalog.merge(later, last_minute)
 
     def add_sample(self, sample: PeriodValues) -> list[PeriodValues]:
-        """Merges a sample of up to one minute into each resolution, and returns the periods that changed."""
+        """Adds a sample, which covers up to one minute, to the minute and to the quarter of an hour that contain it.
+        Returns these updated periods."""
         return [self._merge(replace(sample, resolution=each, number=sample.number // each)) for each in POINTS_KEPT]
 
     def prepend(self, earlier: SeriesHistory) -> None:

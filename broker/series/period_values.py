@@ -1,6 +1,6 @@
-"""The values of all time series for one period: a minute or a quarter of an hour. Pure.
+"""The values of all time series for one period: a minute or a quarter of an hour. Does no I/O.
 
-They are immutable, so a thread can write them and a query can read them while new ones arrive.
+The values are immutable. So a thread can save them to the file, and a query can read them, while new samples arrive.
 """
 
 from __future__ import annotations
@@ -29,8 +29,8 @@ OTHERS: Final = 0
 def hash_name(name: str) -> int:
     """Returns the row id for a topic or group name.
 
-    Periods store ids instead of names, so that their size does not depend on how long the names are or how often they
-    change.
+    The time series store ids instead of names, so that the size of the stored values does not depend on how long the
+    names are or how often they change.
     """
     return int.from_bytes(blake2b(name.encode(errors="surrogatepass"), digest_size=ID_BYTES).digest())
 
@@ -63,7 +63,8 @@ class Table(msgspec.Struct, frozen=True, array_like=True, gc=False):
     def share_ids(self, other: Table) -> Table:
         """Returns this table, reusing the `packed_ids` object of `other` if the ids are equal.
 
-        The rows rarely change, and their ids would take a third of the memory.
+        Consecutive periods usually have the same topics or groups. Without this sharing, the row ids would take a third
+        of the memory.
         """
         return Table(other.packed_ids, self.packed_values) if other.packed_ids == self.packed_ids else self
 
@@ -74,13 +75,14 @@ class PeriodValues(msgspec.Struct, frozen=True, kw_only=True, array_like=True, g
     counted_s: float
     """The seconds that this period's counters cover, measured on the monotonic clock."""
     sizes_minute: int | None
-    """When this period's topic sizes were measured: at the end of the minute with this number. None if they were not
+    """The number of the minute at whose end this period's topic sizes were measured. None if the sizes were not
     measured."""
     brokers: tuple[int, ...]
     topics: Table
     groups: Table
     lacks_groups: bool
-    """Whether group data is incomplete, because groups moved to or from this broker or were not sampled."""
+    """Whether this period's data on consumer groups is incomplete, because groups moved to or from this broker or were
+    not sampled."""
     node: NodeValues
     fenced_brokers: tuple[int, ...] = ()
     """The brokers that were fenced at any sample of this period. Periods written by 0.7.0 lack this field."""
@@ -91,7 +93,8 @@ class TableRules(NamedTuple):
     typecodes: str
     """The `array` type code of each column."""
     add: Callable[[Row, Row], Row]
-    """A function that combines two rows from the same period into one, such as for the `OTHERS` row."""
+    """A function that combines the values of two topics or two groups from the same period. It is used, for example, to
+    sum up those that have no series of their own."""
     append: Callable[[Row, Row], Row]
     """A function that combines the rows of one topic or group from an earlier and a later sample."""
 
@@ -111,7 +114,8 @@ GROUP_RULES: Final = TableRules(
 
 
 def merge_periods(earlier: PeriodValues, later: PeriodValues) -> PeriodValues:
-    """Combines two samples of a period: sums the counters, and keeps the last size and the worst of other values."""
+    """Combines two samples from the same period. Counters are added up, and sizes are taken from the later sample. For
+    all other values, such as lag, the worse one is kept."""
     return msgspec.structs.replace(
         later,
         counted_s=earlier.counted_s + later.counted_s,

@@ -22,16 +22,18 @@ class SeriesPersister:
     def __init__(
         self, history: SeriesHistory, file: SeriesFile, executor: Executor, has_room: Callable[[], bool]
     ) -> None:
-        """Creates a persister whose `executor` must have exactly one thread.
+        """`executor` must have exactly one thread.
 
-        While `has_room` is false, changes stay in memory, so that the remaining disk space is left for records.
+        While `has_room` returns False, changes to the time series are not written. That leaves the remaining disk space
+        for the partitions' records.
         """
         self._history = history
         self._file = file
         self._executor = executor
         self._has_room = has_room
         self._unsaved: dict[tuple[int, int], PeriodValues] = {}
-        """The periods not yet written, keyed by resolution and ring buffer slot, which limits their number."""
+        """The time series values that have not been written to the file yet. They are keyed by (resolution, ring buffer
+        slot), so their number cannot grow without limit."""
         self._saved_catalog: Catalog | None = None
         self._is_writing = False
         self._is_closed = False
@@ -51,7 +53,7 @@ class SeriesPersister:
         """Adds a batch of entries from the series file to `earlier`, and then reads the next batch or finishes loading.
 
         The entries are decoded here, on the event loop. If the reading thread decoded them, they would be allocated in
-        its malloc arena, where the event loop could not reuse the memory later.
+        that thread's malloc arena, where the event loop could not reuse the memory later.
         """
         try:
             if (batch := future.result()) is not None:

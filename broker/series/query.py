@@ -1,4 +1,5 @@
-"""Answers `ReadSeries` from the history, with the rows that the caller may describe. Pure."""
+"""Answers `ReadSeries` requests from the time series in memory. A response has only the topics and groups that the
+caller may describe. Does no I/O."""
 
 from __future__ import annotations
 

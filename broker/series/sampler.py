@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 
 class _Leaderships:
-    """The partitions that a broker leads at one sample."""
+    """The partitions that a broker leads at the moment when a sample of the time series is taken."""
 
     def __init__(self) -> None:
         self.flags: dict[str, bytes] = {}
@@ -49,8 +49,8 @@ class SeriesSampler:
         """Creates a sampler for one broker.
 
         `read_node` returns the node's counters since its start, and the highest number of out-of-sync replicas since
-        the previous call. While `is_ready` is false, the broker may have been replaced as a leader, so its sizes and
-        lags are not sampled.
+        the previous call. While `is_ready` is false, other brokers may have taken over this broker's partitions, so
+        topic sizes and group lags are not sampled.
         """
         self._node_id = node_id
         self._replicas = replicas

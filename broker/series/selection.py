@@ -1,4 +1,4 @@
-"""Chooses the topics or groups that get their own series. Pure."""
+"""Chooses the topics or groups that get their own time series. Does no I/O."""
 
 from __future__ import annotations
 
@@ -10,13 +10,12 @@ from broker.series.history import Names
 from broker.series.period_values import EMPTY_ROW, OTHERS, Row, Table, TableRules, hash_name
 
 DECAY: Final = 0.998
-"""The factor by which activity scores shrink at each sample, which halves them in six hours.
-
-So a topic or group keeps its series for a while after it becomes idle.
+"""The factor by which the activity score of each topic or group shrinks at each sample. A score halves in six hours.
+The highest scores get their own time series, so a topic or group keeps its series for a while after it becomes idle.
 """
 REPLACEMENT_FACTOR: Final = 2
-"""How many times more active a topic or group must be than one that has a series, in order to take its place. Without
-this margin, two with similar activity would keep replacing each other, and both series would have gaps.
+"""A topic or group takes over another one's time series only if it is this many times as active. Without this margin,
+two topics with similar activity would keep replacing each other, and both series would have gaps.
 """
 NAME_CHARACTERS_MAX: Final = 255
 
@@ -33,7 +32,7 @@ class RowSelector:
         self._rules = rules
         self._scores: dict[str, float] = {}
         self._ids: dict[str, int] = {}
-        """The row ids of the names that the last `select` chose."""
+        """The row id of each topic or group that got its own time series in the last call of `select`, by name."""
 
     def select(self, candidates: Mapping[str, Candidate]) -> Generator[None, None, tuple[Table, Names]]:
         scores = {}

@@ -1,8 +1,8 @@
 """The file that stores the time series: an append-only list of periods and catalogs. A later entry replaces an earlier
 version of the same item.
 
-Each entry has a length, a checksum and MessagePack. The file is disposable, so it is never synced, and reading ends at
-the first damaged entry. All methods block.
+Each entry consists of a length, a checksum, and data in MessagePack format. The file is disposable, so it is never
+synced, and reading ends at the first damaged entry. All methods block.
 """
 
 from __future__ import annotations
@@ -27,7 +27,8 @@ ENTRY_BYTES_MAX: Final = 16 << 20
 ENTRIES_AT_ONCE: Final = 16
 SMALL_BYTES: Final = 1 << 20
 GROWTH_MAX: Final = 1.5
-"""The file is rewritten once it is this many times the size of its current entries, unless it is small."""
+"""The append-only series file is rewritten without its outdated entries once it has grown to this many times its
+compacted size. A small file is not rewritten."""
 _PREFIX: Final = Struct("<II")
 
 
@@ -35,7 +36,8 @@ class SeriesFile:
     def __init__(self, files: Files, path: str, owner: str, interval_ms: int) -> None:
         """Prepares access to the series file at `path`.
 
-        `owner` identifies the cluster and the node, because a copy of another node's series would count twice.
+        `owner` identifies the cluster and the node, so that a file copied from another node is not used. Otherwise that
+        node's values would be counted twice.
         """
         self.path = path
         self._files = files
@@ -67,7 +69,7 @@ class SeriesFile:
     def write(self, changed: Iterable[Entry], everything: Collection[Entry]) -> None:
         """Appends the changed entries, or rewrites the file with `everything` if it is too large or not intact.
 
-        Raises OSError. The next call then rewrites the file.
+        Raises OSError if writing fails. After such a failure, the next call rewrites the whole file.
         """
         size, self._size = self._size, None
         self._compact_size = self._compact_size or sum(len(to_msgpack(each)) for each in everything)

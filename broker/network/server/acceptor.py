@@ -17,19 +17,20 @@ from contextlib import suppress
 from typing import Final
 
 BATCH_MAX: Final = 128
-"""The most connections accepted at once. Opening this many takes about 20 ms, and it is also the shortest accept queue
-that systems have by default.
+"""The maximum number of connections that are accepted in one batch. Opening this many takes about 20 ms. The value is
+also the smallest default length of the kernel's accept queue on any system.
 """
 UNOPENED_MIN: Final = 8
 """How many sockets the acceptor may accept in one go even if the server has no room for more connections. The server
-then only closes them."""
+then closes these sockets without serving them."""
 
 ProtocolFactory = Callable[[], asyncio.BaseProtocol]
 
 
 class Acceptor:
     def __init__(self, backlog: int, monotonic: Callable[[], float], find_room: Callable[[], int]) -> None:
-        """Creates the acceptor. `find_room` returns how many more sockets the server has descriptors for."""
+        """Creates the acceptor. `find_room` returns the number of further sockets for which the server has file
+        descriptors."""
         self._loop = asyncio.get_running_loop()
         self._batch_size = min(backlog, BATCH_MAX)
         self._monotonic = monotonic
@@ -41,7 +42,7 @@ class Acceptor:
 
     def accept(self, bound: socket.socket, make: ProtocolFactory) -> asyncio.BaseProtocol:
         """Returns the protocol for the connection that the event loop has accepted on `bound`. Also accepts a batch of
-        the connections that wait behind it.
+        further connections from the kernel's accept queue.
         """
         if isinstance(bound, socket.socket):  # A simulated listener has no accept queue.
             self._accept_batch(bound, make)

@@ -1,8 +1,8 @@
 """The connection creation rate quota per IP address (KIP-612), from the metadata.
 
-A connection over the limit is accepted, ignored, and closed after the throttle time. If it were closed immediately, the
-client would reconnect immediately. Such a connection does not count towards the rate. Counterpart: ConnectionQuotas,
-whose acceptor also delays the close.
+A connection over the limit is accepted but not served, and is closed after the throttle time. If it were closed
+immediately, the client would reconnect immediately. A connection over the limit does not count towards the rate.
+Counterpart: ConnectionQuotas, whose acceptor also delays the close.
 """
 
 from __future__ import annotations
@@ -20,7 +20,8 @@ from broker.security.quotas.rates import Rate, Windows
 
 KEY: Final = "connection_creation_rate"
 TRACKED_MAX: Final = 10_000
-"""The maximum number of tracked addresses. The least recently used is evicted."""
+"""The maximum number of IP addresses whose connection rate is tracked. Beyond that, the least recently used address is
+forgotten."""
 
 
 class AddressQuota:
@@ -33,7 +34,8 @@ class AddressQuota:
         self._limits_of_names: dict[str, float] = {}
         self._hosts = HostAddresses(KEY, self._apply_names)
         self._limits_by_name: dict[str, float] = {}
-        """The limits of addresses resolved from host names. A limit on the address itself takes precedence."""
+        """The connection rate limits that were set for host names, keyed by the resolved IP addresses. A limit that was
+        set directly for an IP address takes precedence."""
         self._rates: dict[str, Rate] = {}
         """The connection rate of each address, least recently used first."""
 
@@ -59,7 +61,7 @@ class AddressQuota:
             self._apply_names()
 
     def _change_host(self, host: str, limit: float | None) -> bool:
-        """Sets the connection rate limit of a host, or removes it for None.
+        """Sets the connection rate limit of a host, or removes the limit if `limit` is None.
 
         Returns True if `host` is a name that still has to be resolved.
         """

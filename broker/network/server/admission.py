@@ -2,8 +2,9 @@
 
     WAITING ---> ADMITTED <---> THROTTLED
 
-A connection waits for the limits on the number and rate of connections (`quota.py`), before its TLS handshake and its
-first request. A client quota throttles it after a request. Requests that have started complete in every state.
+A new connection is WAITING until the limits on the number and rate of connections (`quota.py`) allow it. Only then do
+its TLS handshake and its first request begin. A connection is THROTTLED after a request that exceeded a client quota.
+Requests that have started complete in every state.
 """
 
 from __future__ import annotations
@@ -33,11 +34,13 @@ class Admission:
 
     def __init__(self, handshakes: HandshakeQueue) -> None:
         self.state = ADMITTED
-        """The admission state. It starts as ADMITTED, because most connections never wait. For a connection that must
-        wait, the server calls `defer` before reading its first byte."""
+        """Whether the connection may proceed: WAITING, ADMITTED or THROTTLED. The state starts as ADMITTED, because
+        most connections never wait. For a connection that must wait, the server calls `defer` before reading its first
+        byte."""
         self._handshakes = handshakes
         self.queue_key: Hashable = None
-        """The key of the queue in which the connection's TLS handshake waits."""
+        """Selects the queue in which this connection's TLS handshake waits to run. Other nodes have different queues
+        from clients."""
         self._step: Callable[[], None] | None = None
         """The pending step of the TLS handshake, if one is waiting to run."""
         self._throttle: asyncio.TimerHandle | None = None
@@ -69,8 +72,8 @@ class Admission:
             step()
 
     def throttle(self, loop: asyncio.AbstractEventLoop, seconds: float, on_end: Callable[[], None]) -> None:
-        """Throttles the connection for `seconds`, and then calls `on_end`. Does nothing if the current throttle lasts
-        longer.
+        """Throttles the connection for `seconds`, and then calls `on_end`. Does nothing if the connection is already
+        throttled for at least that long.
         """
         end_s = loop.time() + seconds
         if self._throttle is not None:

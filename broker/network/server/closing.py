@@ -1,4 +1,4 @@
-"""The states in which a connection ends. Does no I/O.
+"""The states through which a connection passes while it closes. Does no I/O.
 
     OPEN --- the peer closes in good order ---> PEER_CLOSED --- its last request has taken effect ---> CLOSED
     OPEN --- the node refuses or stops -------> STOPPED ------- the last response is sent -----------> CLOSED

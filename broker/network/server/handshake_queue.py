@@ -26,9 +26,8 @@ TURN_SHARE: Final = 0.25
 TURN_MAX_S: Final = 0.05
 """The maximum time spent on TLS handshakes per event loop iteration.
 
-The time for handshakes is proportional to the time that the iteration spent on other work, between `TURN_S` and this
-limit. With a fixed short time, a busy node would complete very few handshakes, because it has few iterations per
-second.
+The more time the iteration spent on other work, the more time the handshakes get, from `TURN_S` up to this limit. With
+a fixed short time, a busy node would complete very few handshakes, because it has few iterations per second.
 """
 OVERLOAD_AFTER_S: Final = 1.0
 OLDEST_EVERY: Final = 4
@@ -70,10 +69,12 @@ class HandshakeQueue:
         self._begun_steps: deque[Step] = deque()
         self._is_scheduled = False
         self._left_s: dict[PendingConnection, float] = {}
-        """The time that each connection has left for its current phase."""
+        """The seconds that each connection has left to finish its current phase of authentication: the TLS handshake or
+        SASL."""
 
     def step(self, step: Step, queue_key: Hashable = None, *, has_begun: bool = False) -> None:
-        """Queues a handshake step."""
+        """Queues `step`, a function that runs the next step of a TLS handshake. `has_begun` means that an earlier step
+        of that handshake has run, which gives this step priority."""
         if has_begun:
             self._begun_steps.append(step)
         else:
@@ -85,8 +86,9 @@ class HandshakeQueue:
     def cancel(self, step: Step, queue_key: Hashable = None) -> None:
         """Removes the queued handshake of a closed connection.
 
-        Under overload, the queue serves its newest clients first, and its oldest client only now and then. Closed
-        connections would pile up at the old end, and use up those rare steps.
+        Under overload, the queue serves its newest clients first, and its oldest client only now and then. If closed
+        connections stayed in the queue, they would pile up among the oldest entries, and take those rare chances away
+        from live clients.
         """
         if (queue := self._queues.get(queue_key)) is not None:
             queue.queued_s.pop(step, None)

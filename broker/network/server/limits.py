@@ -13,19 +13,21 @@ SLOW_SENDER_GRACE_S = 30.0
 SLOW_SENDER_MIN_BYTES_PER_S = 2000
 """The minimum rate at which a client must send a request that it has begun. Slower clients are disconnected.
 
-Each request normally gets a grace period first. While other connections are waiting for request memory, the shorter
-`STALLED_S` applies instead.
+The rate is normally enforced only after a grace period for each request. While other connections are waiting for
+request memory, the shorter `STALLED_S` replaces the grace period.
 """
 STALLED_S = 5.0
-"""How many seconds a sender may fall behind `SLOW_SENDER_MIN_BYTES_PER_S` while other connections are waiting for the
-memory that its request holds."""
+"""How many seconds a client that is sending a request may fall behind the minimum rate, `SLOW_SENDER_MIN_BYTES_PER_S`.
+This limit applies while other connections are waiting for the memory that the incomplete request holds."""
 FAST_BYTES_PER_S = 1_000_000
-"""The rate from which a sender counts as fast. While request memory is full, fast senders are read first."""
+"""A client that sends its request at this rate or above counts as fast. While request memory is full, the node reads
+from fast clients first."""
 _TOO_SLOW = "it is too slow, and others wait for its request's memory (queued.max.request.bytes)"
 
 
 class SenderPace:
-    """Measures how fast a request arrives, counting only the time in which the node reads from its sender."""
+    """Measures how fast the bytes of a request arrive. Time in which the node has paused reading from the socket is not
+    counted."""
 
     __slots__ = ("_behind_s", "_checked_bytes", "_counted_s", "_reading_since_s", "_uncounted_s", "is_slow")
 
@@ -33,7 +35,8 @@ class SenderPace:
         self.restart(None)
 
     def restart(self, now_s: float | None) -> None:
-        """Starts measuring a new request. `now_s` is None if the node is not reading."""
+        """Starts measuring a new request. Pass None for `now_s` if the node is not reading from the socket at the
+        moment."""
         self._reading_since_s = now_s
         self._counted_s = self._uncounted_s = self._behind_s = 0.0
         self._checked_bytes = 0
@@ -95,13 +98,15 @@ class WatchedSender(Protocol):
 
 
 class WatchedConnection(Protocol):
-    """The part of a connection that `IdleWheel` uses. Its times come from `IdleWheel.now_s`."""
+    """The part of a connection that `IdleWheel` uses. The connection must take its timestamps from
+    `IdleWheel.now_s`."""
 
     last_active_s: float
 
     @property
     def is_waiting_for_peer(self) -> bool:
-        """Whether the peer must act next: no request is in progress, or it is not reading a response."""
+        """Whether the connection is waiting for the peer: either no request is in progress, or the peer is not reading
+        its responses."""
         ...
 
     def close_for(self, reason: str) -> None: ...
@@ -120,11 +125,13 @@ class IdleWheel:
         self._max_idle_s = max_idle_s
         self._buckets: dict[int, dict[WatchedConnection, None]] = {}
         self._bucket_of: dict[WatchedConnection, int] = {}
-        """The bucket of each connection; empty without an idle timeout."""
+        """The one-second bucket of the timer wheel that each connection is in. The dict is empty if the idle timeout is
+        disabled."""
         self.receiving: dict[WatchedSender, None] = {}
         self._next_bucket = int(now_s)
         self.now_s = now_s
-        """The time of the last tick: precise enough for the wheel, and cheaper than reading the clock."""
+        """The time of the last timer tick. It is precise enough for idle timeouts, and using it is cheaper than reading
+        the clock."""
         self.idle_closed = 0
         self.slow_closed = 0
 

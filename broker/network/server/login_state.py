@@ -2,7 +2,7 @@
 
     TLS_HANDSHAKE ---> AUTHENTICATING ---> AUTHENTICATED or EXPIRING <---> REAUTHENTICATING
 
-A listener without TLS skips the first state, and one without SASL the second.
+A listener without TLS skips TLS_HANDSHAKE. A listener without SASL skips AUTHENTICATING.
 """
 
 from __future__ import annotations
@@ -58,7 +58,8 @@ class ConnectionLogin:
         self.state = AUTHENTICATED if session.ends_s is None else EXPIRING
 
     def begin_reauthentication(self) -> None:
-        """Starts a SASL re-authentication (KIP-368). Does nothing without a session, or during an authentication."""
+        """Starts a SASL re-authentication (KIP-368). Does nothing if the connection has no SASL session, or if an
+        authentication is already in progress."""
         if self.session is not None and self.authentication is None:
             self.authentication = self._security.authentication(self.session)
             if self.authentication is not None:

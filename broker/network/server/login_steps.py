@@ -51,14 +51,16 @@ def complete_login(connection: Connection, session: Session, *, can_renew: bool)
 
 
 def find_or_begin_authentication(connection: Connection) -> Login | None:
-    """Returns the authentication in progress, or begins a re-authentication. Returns None without SASL."""
+    """Returns the authentication in progress, or begins a re-authentication. Returns None if the listener does not use
+    SASL."""
     connection.login.begin_reauthentication()
     connection.apply_login_state()
     return connection.login.authentication
 
 
 async def refuse_login(connection: Connection, reason: str, response: T) -> T:
-    """Returns the response to a failed authentication after a delay, and closes the connection once it is sent."""
+    """Handles a failed authentication: waits briefly, and then returns `response`. The connection closes once the
+    response is sent."""
     await asyncio.sleep(connection.server.refusal_delay_s)
     connection.server.on_authentication_failed(connection, reason)
     connection.stop_requests()
@@ -70,7 +72,7 @@ def run_login_step(
 ) -> T | Coroutine[Any, Any, T]:
     """Runs one authentication step, `attempt`, and returns its result.
 
-    If it raises AuthenticationPendingError, the result is a coroutine that waits and then tries once more.
+    If `attempt` raises AuthenticationPendingError, the result is a coroutine that waits and then tries once more.
     """
     from broker.security.mechanisms import AuthenticationPendingError  # only needed with TLS or SASL
 

@@ -22,7 +22,8 @@ from broker.network.server.limits import FAST_BYTES_PER_S, SenderPace
 
 TURN_S: Final = 0.05
 SLOW_TURN_INTERVAL_S: Final = 5 * TURN_S
-"""The interval at which a slow sender gets priority, so that fast senders cannot starve it.
+"""The interval at which a client that is slowly sending a large request gets priority, so that fast senders cannot
+starve it.
 
 While request memory is full, only one sender at a time may read on, and a fast sender normally interrupts a slow one.
 Once per interval, a slow sender is not interrupted.
@@ -54,13 +55,13 @@ class LargeRequestReader(Protocol):
 class _Turn:
     reader: LargeRequestReader
     is_protected: bool
-    """Whether a waiting fast sender must not interrupt this reader. A slow reader gets this protection once per
-    `SLOW_TURN_INTERVAL_S`."""
+    """Whether this connection may keep reading beyond the request memory limit even if a connection with a faster
+    client is waiting. A connection with a slow client gets this protection once per `SLOW_TURN_INTERVAL_S`."""
     missing_bytes_min: int
-    """The lowest value that the reader's `missing_bytes` may reach while request memory is full.
-
-    Below it, all readers together would exceed the memory limit by more than the maximum request size. To make room,
-    the connections of interrupted readers are then closed.
+    """Limits how far this connection may read its large request while request memory is full. The limit is a lower
+    bound for `missing_bytes`, the bytes of the request that have not arrived yet. Below the bound, all connections
+    together would exceed the memory limit by more than the maximum request size. To make room, the node then closes
+    connections whose large requests it had interrupted.
     """
     checked_missing_bytes: int
     is_received: bool = False
@@ -71,9 +72,10 @@ class OverflowQueue:
         self._loop = loop
         self._monotonic = monotonic
         self.waiting: dict[LargeRequestReader, None] = {}
-        """The readers that are paused, in the order of their arrival."""
+        """The readers of the connections that are paused because request memory is full. They are in the order in which
+        they began to wait."""
         self.has_delayed = False
-        """Whether any reader has had to wait since the server last reset this flag."""
+        """Whether any connection has had to wait for request memory since the server last reset this flag."""
         self._is_memory_full = False
         self._turn: _Turn | None = None
         self._missing_at_first: dict[LargeRequestReader, int] = {}
@@ -93,7 +95,8 @@ class OverflowQueue:
             self._pass_turn()
 
     def on_memory_free(self, free_bytes: float) -> None:
-        """Resumes as many waiting readers as can finish their requests within `free_bytes`.
+        """Resumes reading on connections that were waiting for request memory, but only on as many as can finish their
+        requests within `free_bytes`.
 
         If all readers were resumed, they would fill the memory with incomplete requests again. The readers that keep
         waiting are resumed later by a timer, in case the resumed ones receive no data.
@@ -179,8 +182,9 @@ class OverflowQueue:
     def _find_slow_reader(self) -> LargeRequestReader | None:
         """Chooses the slow reader that may read beyond the memory limit next. Returns None if none qualifies.
 
-        Slow readers together may exceed the limit by half of the maximum request size. The first one that began to wait
-        always qualifies. Later ones qualify only if the rest of their request fits into that allowance.
+        A slow reader is one whose client sends slowly. Together, slow readers may exceed the limit by half of the
+        maximum request size. The reader that began to wait first always qualifies. Later readers qualify only if the
+        rest of their request fits into that allowance.
         """
         slow = [each for each in self.waiting if each.pace.is_slow]
         if not slow:

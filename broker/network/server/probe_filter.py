@@ -2,8 +2,8 @@
 
 A probe connects, and closes without sending anything (`broker/cluster/peer_probes.py`). It cannot be recognized by its
 address, which it may share with a proxy or a client. So every new connection is held here until its first bytes arrive.
-Holding connections must not become a way around the server's limits. So a silent connection is handed to the server
-after a moment, and if many are already held, new ones are handed over at once.
+Holding connections must not become a way around the server's limits. So a connection that sends nothing is handed to
+the server after a moment anyway. If many connections are already held, new ones are handed over at once.
 """
 
 from __future__ import annotations
@@ -17,8 +17,8 @@ from broker.network.server.receiver import SPARING_BYTES
 WAIT_S: Final = 1.0
 WAITING_MAX: Final = 32
 _FIRST_BYTES: Final = memoryview(bytearray(SPARING_BYTES))
-"""The shared buffer for a new connection's first bytes. It is small, because request memory may be full, and its
-content is valid only until the end of the callback.
+"""The shared buffer for a new connection's first bytes. The buffer is small, because request memory may be full. Its
+content is valid only until the end of the current socket callback.
 """
 
 ProtocolFactory = Callable[[], asyncio.BufferedProtocol]
@@ -31,14 +31,15 @@ class ProbeFilter:
 
     def accept(self, make: ProtocolFactory) -> asyncio.BaseProtocol:
         """Returns the protocol for a new connection. `make` is called once the connection has turned out not to be a
-        probe.
+        probe. (A probe is another broker's reachability test, which connects and closes without sending anything.)
         """
         if len(self._waiting) >= WAITING_MAX or self._expects_probes is None or not self._expects_probes():
             return make()
         return _SilentConnection(make, self._waiting)
 
     def release_all(self) -> None:
-        """Hands all waiting connections to the server, so that it can close them."""
+        """Hands the server all connections that have not sent their first bytes yet, so that the server can close
+        them."""
         for each in list(self._waiting):
             each.release()
 

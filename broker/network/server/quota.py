@@ -24,14 +24,15 @@ NO_LIMIT: Final = -1
 
 
 class ListenerLimits(NamedTuple):
-    """The limits of one listener; -1 means no limit of its own."""
+    """The connection limits of one listener. A value of -1 means that the listener sets no limit of its own."""
 
     max_connections: int = NO_LIMIT
     max_creation_rate: int = NO_LIMIT
 
 
 class ConnectionLimits(NamedTuple):
-    """The connection limits of a node. Each is inclusive, and -1 means unlimited."""
+    """The connection limits of a node. Each value is the highest number that is still allowed, and -1 means
+    unlimited."""
 
     max_connections: int = NO_LIMIT
     max_per_ip: int = NO_LIMIT
@@ -40,8 +41,8 @@ class ConnectionLimits(NamedTuple):
     max_creation_rate: int = NO_LIMIT
     of_listeners: Mapping[str, ListenerLimits] = MappingProxyType({})
     protected_listener: str | None = None
-    """The name of the inter-broker listener, if clients have other listeners. It is exempt from the node-wide
-    limits.
+    """The name of the inter-broker listener, if clients have other listeners. This listener is exempt from the
+    node-wide connection limits.
     """
     max_waiting: int = WAITING_MAX
 
@@ -66,11 +67,12 @@ class ConnectionQuota(Generic[G]):
         """The number of admitted connections."""
         self.refused = 0
         self._by_ip: Counter[str] = Counter()
-        """The connections per host, including waiting ones."""
+        """The number of connections from each IP address, including connections that wait for admission."""
         self._by_listener: Counter[str] = Counter()
         self._paces: defaultdict[str, RateLimiter] = defaultdict(RateLimiter)
         self._waiting: dict[str, dict[G, int]] = {}
-        """The waiting connections by listener, each with its arrival number."""
+        """The connections that wait for admission, by listener name. Each connection maps to a sequence number that
+        gives the order of arrival."""
         self._arrivals = 0
 
     @property
@@ -84,7 +86,8 @@ class ConnectionQuota(Generic[G]):
         return max(limits.max_connections - self.count, 0) + limits.max_waiting - self.waiting
 
     def refusal(self, host: str, listener_name: str) -> str | None:
-        """Returns why a connection from this host is rejected; None if it may be admitted or wait."""
+        """Returns the reason for rejecting a new connection from `host`. Returns None if the connection may be
+        admitted, now or after waiting."""
         limit = self.limits.per_ip_overrides.get(host, self.limits.max_per_ip)
         if self._by_ip[host] >= limit >= 0:
             self.refused += 1
@@ -105,7 +108,8 @@ class ConnectionQuota(Generic[G]):
         self._by_ip[connection.client_host] += 1
 
     def enter(self, connection: G) -> bool:
-        """Admits a connection and returns True, or queues it until `admitted` yields it."""
+        """Admits a connection and returns True, if the limits allow it. Otherwise queues the connection and returns
+        False; `admitted` yields it later."""
         if self._has_capacity(connection.listener_name):
             self._admit(connection)
         else:
@@ -126,7 +130,7 @@ class ConnectionQuota(Generic[G]):
             self._waiting.get(connection.listener_name, {}).pop(connection, None)
 
     def admitted(self) -> Iterator[G]:
-        """Admits and yields waiting connections, in arrival order."""
+        """Admits as many waiting connections as the limits allow, in the order of arrival, and yields each one."""
         while True:
             first = [
                 (number, connection)
@@ -177,17 +181,16 @@ class ConnectionQuota(Generic[G]):
 
 
 class RateLimiter:
-    """A rate limiter that allows a burst of as many events as the rate permits per second, and then spaces further
-    events evenly."""
+    """A rate limiter that allows a burst of one second's worth of events, and then spaces further events evenly."""
 
     def __init__(self) -> None:
         self._next_s = 0.0
 
     def delay_s(self, rate: int, now_s: float) -> float:
-        """Reserves a time for the next event, and returns the delay until then. The delay is infinite, and nothing is
-        reserved, if it would exceed `TURN_WAIT_MAX_S`.
+        """Reserves a time for the next event, and returns the delay until then. If the delay would exceed
+        `TURN_WAIT_MAX_S`, nothing is reserved and the result is infinity.
 
-        A `rate` of 0 is treated as one per second, because Kafka never delays a connection for longer.
+        A `rate` of 0 is treated as one per second, because Kafka never delays a connection for more than a second.
         """
         rate = max(rate, 1)
         turn_s = max(self._next_s, now_s - 1.0 + 1.0 / rate)

@@ -1,4 +1,5 @@
-"""The receiving half of a connection: charges the input that it holds to request memory, and pauses the socket.
+"""The receiving half of a connection. It counts the connection's input against the node's memory limit for requests,
+and pauses reading from the socket when necessary.
 
 The input is the incomplete frame, the frames that have not started, the requests that handlers still hold, and the
 bytes inside the TLS layer. `request_memory.py` has the rules.
@@ -57,12 +58,12 @@ class Reader:
         self.queued_bytes = 0
         """The size of the complete requests that have not started yet, including their size prefixes."""
         self.retained_bytes = 0
-        """The size of the started requests that handlers still hold."""
+        """The total size of the requests that have started, and that their handlers still keep in memory."""
         self.tls_bytes = 0
         self.charged_bytes = 0
         self.is_reading = True
         self.is_receiving = False
-        """Whether a request has partly arrived. `pace` then measures how fast it arrives."""
+        """Whether a request has partly arrived. `pace` then measures how fast the rest arrives."""
         self.is_receiving_large = False
         """Whether the connection is in the middle of reading a large request. The connection then keeps reading even if
         it cannot start another request yet, and pauses only if request memory runs out."""

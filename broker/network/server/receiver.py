@@ -34,8 +34,8 @@ def _other_protocol(size: int) -> str | None:
     """Detects a peer that speaks TLS or HTTP instead of the Kafka protocol, which means that one side has the wrong
     port.
 
-    `size` is the peer's first four bytes, read as a frame size. Returns an error message, or None if they look like
-    neither protocol.
+    `size` is the peer's first four bytes, read as a frame size. Returns an error message, or None if these bytes look
+    like neither TLS nor HTTP.
     """
     first = _SIZE.pack(size)
     if first.startswith(_TLS_HANDSHAKE):
@@ -67,12 +67,12 @@ class Receiver:
         self.max_bytes = max_bytes
         """The maximum size of subsequent frames."""
         self._rest = b""
-        """The bytes received so far of the next frame's size prefix, while that is incomplete."""
+        """The part of the next frame's four-byte size prefix that has arrived, while the prefix is incomplete."""
         self._frame: bytearray | None = None
         self._filled = 0
         self._size = 0
         self._previous_size = 0
-        """The size of the last frame that took several reads."""
+        """The size of the most recent frame that needed more than one read from the socket."""
         self.failure: DecodeError | None = None
         self.has_partial = False
         """Whether a frame or its size prefix is incomplete."""
@@ -83,7 +83,7 @@ class Receiver:
 
     @property
     def partial_bytes(self) -> int:
-        """The received bytes of the incomplete frame."""
+        """The number of bytes of the incomplete frame that have arrived."""
         return self._filled if self._frame is not None else len(self._rest)
 
     @property
@@ -92,7 +92,8 @@ class Receiver:
 
     @property
     def announced_bytes(self) -> int:
-        """The size of the incomplete frame, once its API key has arrived; otherwise 0."""
+        """The full size of the incomplete frame, according to its size prefix. This is 0 until the frame's API key has
+        arrived."""
         return self._size if self._frame is not None and self._filled >= _API_KEY_BYTES else 0
 
     @property

@@ -42,11 +42,10 @@ NODE_APIS: Final = frozenset(
         apis.BARNABAS_BACKUP,
     }
 )
-"""The APIs that brokers send to each other. Their requests have a separate pool of request memory.
-
-Produce requests hold memory while they wait for these requests, for example for a follower's fetch. With a shared pool,
-the two could deadlock. The requests are identified by API, because nodes and clients may share a listener and a
-principal.
+"""The APIs that brokers send to each other. Requests of these APIs have a separate pool of request memory. The reason
+is that Produce requests hold memory while they wait for such requests, for example for a follower's fetch. With a
+shared pool, the two could deadlock. The requests are identified by API, because nodes and clients may share a listener
+and a principal.
 """
 
 
@@ -89,7 +88,8 @@ class RequestMemory:
             self.overflow.on_memory_free(self.limit_bytes - self.used_bytes)
 
     def may_read_large(self, reader: LargeRequestReader) -> bool:
-        """Returns whether the reader may continue to read its large request. If not, it is resumed later."""
+        """Returns whether a connection's `reader` may continue to read a large request. If not, the reader is resumed
+        later."""
         if self.is_exhausted:
             return self.overflow.request_turn(reader)
         return reader not in self.waiting

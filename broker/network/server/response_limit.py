@@ -35,8 +35,8 @@ UNDERESTIMATE_MAX: Final = 3
 """The largest factor by which subtracting `DELAYED_ACK_S` may reduce the measured round-trip time. For example, a
 measured 45 ms becomes 15 ms, not 5 ms.
 
-The limit is needed because the measured time may be real network latency, with no delayed acknowledgement. In that
-case, a response takes at most this many times longer than the target, `RESPONSE_S`.
+The limit is needed because the measured time may be real network latency, with no delayed acknowledgement. The fetch
+response limit is then set too high, but a response takes at most this many times longer than the target, `RESPONSE_S`.
 """
 PAUSE_S: Final = 2.0
 """How long a consumer must go without fetching to count as paused. The time for transferring its last response is not
@@ -59,8 +59,8 @@ def _estimate_transfer_s(before: TcpInfo, after: TcpInfo) -> float:
 
     The kernel reports for how long the receive window was full, which is the sign of a receiver that has stopped
     reading. But on a high-latency link, a small window is often full even while the receiver reads. So this first
-    computes how long the bytes would take at one window per round trip. If the window was full for longer than that,
-    the excess counts as the receiver's pause.
+    computes how long the bytes would take at one window per round trip. If the window was full for longer than that
+    computed time, the excess counts as the receiver's pause.
     """
     size, busy_s = after.acked_bytes - before.acked_bytes, after.busy_s - before.busy_s
     window_full_s = after.window_full_s - before.window_full_s
@@ -86,11 +86,12 @@ class ResponseLimit:
         self._has_delivered = False
         """Whether the consumer has fetched again after receiving a response of at least `BYTES_MIN`."""
         self.read_order: dict[object, int] = {}
-        """The position of each partition in the read order of the next fetch, for a consumer without a session."""
+        """The order in which the next fetch reads its partitions, as a position for each partition. Used for consumers
+        without a fetch session."""
 
     def update(self, info: TcpInfo, now_s: float) -> None:
-        """Adjusts the limit from the connection's TCP statistics. Call this at each fetch, which shows that the
-        previous response has arrived.
+        """Adjusts the limit from the connection's TCP statistics. Call this at each Fetch request, because a new
+        request shows that the previous response has arrived.
         """
         size, transfer_s = info.acked_bytes - self._last.acked_bytes, _estimate_transfer_s(self._last, info)
         self._has_delivered |= size >= BYTES_MIN
@@ -100,13 +101,13 @@ class ResponseLimit:
         self.max_bytes = max(deliverable, BYTES_MIN if transfer_s > RESPONSE_S else self.max_bytes)
 
     def may_pass_on(self, info: TcpInfo, now_s: float) -> bool:
-        """Whether the consumer's next connection may start with this limit. `info` has the TCP statistics at the close
-        of this connection.
+        """Whether the consumer's next connection may start with this size limit for fetch responses. `info` has the TCP
+        statistics at the close of this connection.
 
-        Three conditions must hold. First, the consumer was paused (`PAUSE_S`) when the connection closed. Second, the
-        last transfer was fast enough for this limit; otherwise the client may have timed out because its link has
-        become slower. Third, at least one sizeable response has arrived on this connection; otherwise the apparent
-        pause may be a slow link behind a proxy.
+        Three conditions must hold. First, the consumer had not fetched for `PAUSE_S` when the connection closed.
+        Second, the last transfer was fast enough for this limit; otherwise the client may have timed out because its
+        link has become slower. Third, at least one sizeable response has arrived on this connection; otherwise the
+        apparent pause may be a slow link behind a proxy.
         """
         size, transfer_s = info.acked_bytes - self._last.acked_bytes, _estimate_transfer_s(self._last, info)
         fits_link = transfer_s <= RESPONSE_S or size * RESPONSE_S / transfer_s >= self.max_bytes
@@ -114,7 +115,8 @@ class ResponseLimit:
 
 
 class PausedConsumers:
-    """Remembers the response size limits of consumers that disconnected while paused, for their next connections."""
+    """Remembers the size limits for fetch responses of consumers that disconnected during a pause in their fetching.
+    Such a consumer's next connection starts with the remembered limit."""
 
     def __init__(self) -> None:
         self._limits: dict[Hashable, list[tuple[int, float]]] = {}
@@ -123,8 +125,8 @@ class PausedConsumers:
         self._count = 0
 
     def on_closed(self, limit: ResponseLimit, info: TcpInfo | None, now_s: float) -> None:
-        """Saves a closed connection's limit if its consumer was paused. `info` has the connection's last TCP
-        statistics, or is None if they can no longer be read.
+        """Saves a closed connection's size limit for fetch responses, if the consumer had paused its fetching. `info`
+        has the connection's last TCP statistics, or is None if they can no longer be read.
         """
         if info is None or not limit.may_pass_on(info, now_s):
             return
@@ -134,7 +136,7 @@ class PausedConsumers:
         self._count += 1
 
     def create_limit(self, consumer: Hashable, info: TcpInfo, now_s: float) -> ResponseLimit:
-        """Returns the limit for a connection's first fetch."""
+        """Returns the size limit for fetch responses with which a new connection starts."""
         if not (kept := self._limits.get(consumer)):
             return ResponseLimit(consumer, info, now_s)
         max_bytes, closed_s = kept.pop()

@@ -20,10 +20,10 @@ OTHER_USERS: Final = "other users"
 SAMPLED_REQUESTS: Final = 500
 NS_PER_REQUEST: Final = 20_000
 NS_PER_BYTE: Final = 1
-"""The estimated CPU time that the socket and TLS take for each byte, in nanoseconds. `NS_PER_REQUEST` is the
+"""The estimated CPU time that socket I/O and TLS take for each byte, in nanoseconds. `NS_PER_REQUEST` is the
 corresponding estimate for each request.
 
-Both are added to the measured time of a request, which covers only its handler.
+Both estimates are added to a request's measured CPU time, because the measurement covers only the request's handler.
 """
 
 
