@@ -9,6 +9,6 @@
     compaction/         the log cleaner
 
 Log directories fail independently. If a directory that held the only in-sync replica is removed from `log.dirs`, the
-partition stays offline until it is back; Kafka recreates it empty. A move to another directory syncs the copy, renames
-the old log and then renames the copy, so a restart finds one of the two and continues.
+partition stays offline until that directory is back. Kafka recreates the partition empty. A move to another directory
+syncs the copy, renames the old log and then renames the copy, so a restart finds one of the two and continues.
 """

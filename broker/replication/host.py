@@ -71,8 +71,10 @@ class IdleReader(Protocol):
     def on_high_watermark(self) -> None: ...
 
     def note_fetches(self) -> None:
-        """Accounts for the fetches that have skipped the replica since the last call. This updates the replica's fetch
-        counters and, for a follower's session, that follower's last fetch times."""
+        """Catches up on the bookkeeping for the fetches that have skipped the idle replica since the last call. This
+        updates the replica's fetch counters. If the session belongs to a follower, it also updates that follower's last
+        fetch times.
+        """
 
 
 class FetcherManager(Protocol[R_contra]):

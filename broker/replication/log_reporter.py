@@ -22,8 +22,8 @@ from protocol.ids import Uuid
 from protocol.internal_topics import COORDINATOR_TOPICS
 
 STATUS_PARTITIONS_MAX: Final = 60
-"""The most partitions that the recovery status lists. Even with the longest names, they fit into one string of a
-DescribeConfigs response.
+"""The most partitions without a leader that the broker's recovery status lists. Even with the longest topic names, this
+many fit into one string of a DescribeConfigs response.
 """
 
 
@@ -69,7 +69,7 @@ class LogReporter:
         return LogReports(self._time_ms(), logs) if logs else None
 
     def _time_ms(self) -> int:
-        """Returns the wall-clock time for a report to the controller.
+        """Returns the wall-clock time for a report of log end offsets to the controller.
 
         A machine without a clock battery may boot with a time in the past. So the result is never earlier than the
         newest record in this broker's coordinator logs, or than the last known data loss.

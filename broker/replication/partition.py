@@ -6,8 +6,8 @@ caller acts: how far the high watermark may advance (`next_high_watermark`), whe
 
 Invariants: the high watermark is the minimum over the *maximal* ISR, that is, the committed ISR plus any replicas in a
 pending proposal (KIP-497). It advances only on fetches in this leader's epoch, and not while the ISR is smaller than
-min.insync.replicas (KIP-966). Shrinking is always safe; a replica is added only when it has reached the high watermark
-and the start of the leader's epoch.
+min.insync.replicas (KIP-966). Shrinking the ISR is always safe. A replica is added to the ISR only when it has reached
+the high watermark and the start of the leader's epoch.
 
 Under constant writes, a follower outside the ISR is always a fetch behind, and would never reach the high watermark. So
 the high watermark waits for that follower, but only for about one more fetch (`FollowerState.join_deadline_s`). Kafka
@@ -31,15 +31,16 @@ NO_EPOCH: Final = -1
 NO_LEADER: Final = -1
 NEVER_S: Final = float("-inf")
 DISK_FULL_MAX_BYTES: Final = 0
-"""The special `partition_max_bytes` that a follower sends when its disk is too full for the partition's records. Every
-leader still returns one batch and the offsets. A Barnabas leader also stops waiting for that follower.
+"""The special `partition_max_bytes` that a follower sends when its disk is too full for the partition's records. Both
+Kafka and Barnabas leaders still return one batch and the offsets. A Barnabas leader also stops waiting for that
+follower.
 """
 JOIN_WAIT_S: Final = 0.25
 """How long the high watermark waits for a follower outside the ISR, counted from when the follower was last caught up.
 """
 JOIN_WAIT_ROUNDS: Final = 3
-"""How long the high watermark waits for a follower outside the ISR, as a multiple of the time between the follower's
-fetches. The wait is at least `JOIN_WAIT_S`.
+"""How long the high watermark waits for a follower that is about to join the ISR, as a multiple of the time between the
+follower's fetches. The wait is at least `JOIN_WAIT_S`.
 
 One interval covers the follower's last fetch, one covers its next fetch, and one is a safety margin.
 """
@@ -58,8 +59,8 @@ class FollowerState:
     round_s: float = 0.0
     """The time between the follower's last two fetches if it is keeping pace, and otherwise 0.
 
-    A follower keeps pace if it is behind the log end, but has copied everything that the leader had at its previous
-    fetch.
+    A follower keeps pace if it is behind the leader's log end, but has copied everything that the leader had at the
+    time of the follower's previous fetch.
     """
     previous_round_s: float = 0.0
     broker_epoch: int | None = None
@@ -108,7 +109,9 @@ class FollowerState:
         self.broker_epoch = broker_epoch
 
     def leave_isr(self) -> None:
-        """Resets the follower's fetch times when it leaves the ISR. They say nothing about its lag when it returns."""
+        """Resets the follower's fetch times when it leaves the ISR. These old times would say nothing about the
+        follower's lag when it fetches again.
+        """
         self.last_caught_up_s = self.last_fetch_s = NEVER_S
         self.round_s = 0.0
 
@@ -125,8 +128,8 @@ class FollowerState:
         """Marks a follower that joins the ISR as caught up now, which gives it the full replica.lag.time.max.ms to
         reach the log end.
 
-        It has only reached the high watermark, which may be far behind the log end. Without this, it could be removed
-        from the ISR again immediately.
+        So far, the follower has only reached the high watermark, which may be far behind the log end. Without this
+        mark, the follower could be removed from the ISR again immediately.
         """
         self.last_caught_up_s = max(self.last_caught_up_s, now_s)
 
@@ -151,7 +154,7 @@ class FollowerState:
 IsEligible = Callable[[FollowerState], bool]
 """A function that checks whether the metadata allows a follower to join the ISR (KIP-841, KIP-903).
 
-The follower's broker must be registered with the broker epoch in its fetches, and be neither fenced nor shutting down.
+The follower's broker must be neither fenced nor shutting down, and its fetches must carry its registered broker epoch.
 """
 
 
@@ -190,7 +193,7 @@ class Partition:
         self.isr: tuple[int, ...] = ()
         """The ISR as the controller committed it; empty on a follower."""
         self.is_follower_in_isr = False
-        """Whether this replica was in the ISR according to the last metadata that made it a follower."""
+        """Whether this replica is in the ISR, according to the latest metadata that it received as a follower."""
         self.proposed_isr: tuple[int, ...] | None = None
         """The ISR that this leader has proposed to the controller, until the controller has answered."""
         self.followers: dict[int, FollowerState] = {}
@@ -198,9 +201,9 @@ class Partition:
         # Values that every append reads, kept up to date by `_on_change`.
         self.is_leader = False
         self.is_single = False
-        """Whether there are no other replicas."""
+        """Whether the partition has no replica other than this one."""
         self.has_enough_in_sync = False
-        """Whether an append with acks=all may begin."""
+        """Whether the ISR is large enough to accept an append with acks=all."""
         self.acknowledgement = ErrorCode.NONE
         """The error code that an append with acks=all gets when the high watermark passes it: NONE, or
         NOT_ENOUGH_REPLICAS_AFTER_APPEND if the ISR is too small.
@@ -296,7 +299,9 @@ class Partition:
         }
 
     def _set_isr(self, isr: tuple[int, ...]) -> None:
-        """Applies a committed ISR. A removed follower is not waited for until it has caught up again."""
+        """Applies an ISR that the controller has committed. The high watermark stops waiting for a removed follower
+        until that follower has caught up again.
+        """
         for broker_id in self.isr:
             if broker_id not in isr and broker_id in self.followers:
                 self.followers[broker_id].leave_isr()
@@ -358,7 +363,9 @@ class Partition:
     # Followers and the ISR.
 
     def update_out_of_sync_times(self, isr_before: tuple[int, ...], now_s: float) -> None:
-        """Records since when each follower is out of sync. `isr_before` is empty if another broker led until now."""
+        """Records when each follower left the ISR. `isr_before` is the previous ISR, and is empty if another broker was
+        the leader until now.
+        """
         if len(self.isr) == len(self.replicas):
             return
         for follower in self.followers.values():
@@ -369,8 +376,9 @@ class Partition:
                 follower.was_out_before = not isr_before
 
     def follower(self, broker_id: int, current_leader_epoch: int) -> FollowerState:
-        """Returns the state of a replica that fetches. Raises ApiError if this leader does not know the broker as a
-        replica."""
+        """Returns the state of the follower that has sent a fetch. Raises ApiError if this leader does not know the
+        broker as a replica of the partition.
+        """
         follower = self.followers.get(broker_id)
         if follower is not None:
             return follower
@@ -409,9 +417,9 @@ class Partition:
         """Returns a new ISR to propose, which leaves out `follower` because its disk is full. Returns None if the
         follower cannot be removed now.
 
-        The ISR is never shrunk below min.insync.replicas this way, because writes would fail just as they do while
-        waiting for the follower. The follower then stays in the ISR until it has lagged for too long, and can be
-        elected leader until then.
+        A follower is not removed if the ISR would fall below min.insync.replicas, because writes would then fail
+        anyway. Instead, the follower stays in the ISR until it has lagged for too long. Until then, it can still be
+        elected leader.
         """
         if follower.broker_id not in self.maximal_isr:
             follower.last_caught_up_s = NEVER_S  # It is not about to join.
@@ -421,7 +429,9 @@ class Partition:
         return tuple(each for each in self.isr if each != follower.broker_id)
 
     def deadline(self, leader_end_offset: int, lag_max_s: float) -> float | None:
-        """Returns the earliest time at which `shrunk_isr` can remove a follower, if there are no more fetches."""
+        """Returns the earliest time at which a follower will have lagged long enough to be removed from the ISR,
+        assuming that no more fetches arrive.
+        """
         if self.is_single or self.proposed_isr is not None or not self.is_leader:
             return None
         due = [
@@ -445,7 +455,7 @@ class Partition:
         self._on_change()
 
     def isr_committed(self, isr: tuple[int, ...], partition_epoch: int) -> bool:
-        """Applies the controller's response to a proposal. Returns False if it is stale."""
+        """Applies the controller's response to an ISR proposal. Returns False if the response is stale."""
         if partition_epoch < self.partition_epoch or not self.is_leader:
             return False
         self._set_isr(isr)

@@ -9,12 +9,12 @@ reassigned away while its records differ from another replica's also becomes str
 those records.
 
 On a full disk, creating a log is retried every second (`retry_creation`), and clients get KAFKA_STORAGE_ERROR
-meanwhile. Kafka treats a full disk as a failed directory. The same retry applies while a user's folder has the log's
-name.
+meanwhile. Kafka treats a full disk as a failed directory. Creation is also retried while a user's own folder has the
+name that the log needs.
 
 A missing log is not recreated empty if its only copy may still exist. That is the case while a directory that may hold
-the log is offline, and if the only in-sync replica was in a directory that was removed from `log.dirs`. In the latter
-case Kafka creates an empty log elsewhere, and serves it from the second start on.
+the log is offline. It is also the case if the only in-sync replica was in a directory that was removed from `log.dirs`.
+In the latter case Kafka creates an empty log elsewhere, and serves it from the second start on.
 
 Counterpart: ReplicaManager.applyDelta, BrokerMetadataPublisher, TopicConfigHandler, LogManager's stray detection.
 """
@@ -59,17 +59,19 @@ from storage.log_setup import is_damaged_topic_id
 logger = logging.getLogger(__name__)
 
 CHANGED_AT_ONCE: Final = 64
-"""How many replicas get new roles or settings between two checks whether it is time to yield to the event loop."""
+"""The number of replicas that get new roles or settings in one step. After each step, the publisher checks whether to
+yield to the event loop.
+"""
 SCANNED_AT_ONCE: Final = 500
-"""How many changed partitions are scanned for local replicas between two checks whether it is time to yield to the
-event loop.
+"""The number of changed partitions that are searched for this broker's replicas in one step. After each step, the
+publisher checks whether to yield to the event loop.
 """
 CREATED_AT_ONCE: Final = 50
 """How many logs one executor call creates."""
 CREATE_THREADS: Final = 1
 """The number of threads that create logs in one directory. The file system merges concurrent syncs."""
 CREATE_RETRY_S: Final = 1.0
-"""The delay before retrying logs that could not be created on a full disk."""
+"""The delay before the next attempt to create logs that could not be created because the disk was full."""
 DELETE_TOPIC: Final = "delete the topic"
 ELECT_ANOTHER: Final = (
     "let another replica lead, and lose the records that it lacks (barnabas cluster elect --unclean TOPIC:PARTITION)"
@@ -81,7 +83,7 @@ AssignDirectory = Callable[[Uuid, int, Uuid], None]
 
 
 class _LocalPartition(NamedTuple):
-    """A partition that is to be hosted here."""
+    """A partition of which the metadata assigns a replica to this broker."""
 
     topic_partition: TopicPartition
     topic_id: Uuid
@@ -91,8 +93,9 @@ class _LocalPartition(NamedTuple):
 def _is_needed(registration: PartitionRegistration, broker_id: int) -> bool:
     """Whether this broker's replica may be the only one with all committed records.
 
-    That is the case if it is the only member of the ISR. If the ISR is empty, it is the case if the broker is one of
-    the eligible leader replicas (ELR, KIP-966). If the ELR is empty too, the last known ELR is used instead.
+    The result is True if the broker is the only member of the ISR. If the ISR is empty, the result is True if the
+    broker is one of the eligible leader replicas (ELR, KIP-966). If the ELR is empty too, the last known ELR is used
+    instead.
     """
     if registration.isr:
         return registration.isr == (broker_id,)
@@ -109,8 +112,8 @@ class ReplicaPublisher:
         clock: Clock,
         executor: Executor,
     ) -> None:
-        """Creates the publisher. `assign_directory` is called for each replica whose log directory differs from the
-        metadata.
+        """Creates the publisher. `assign_directory` is called for each replica whose actual log directory is not the
+        one that the metadata records.
         """
         self._node_id = node_id
         self._manager = manager
@@ -123,12 +126,16 @@ class ReplicaPublisher:
         self._image = EMPTY_IMAGE
         self._synced_topics: set[str] = set()
         self._high_watermarks: dict[TopicPartition, int] = {}
-        """The high watermarks that were checkpointed before this start; empty once the first image has been applied."""
+        """The high watermarks that were checkpointed before the node started. This is emptied once the first metadata
+        image has been applied.
+        """
         self._is_first = True
         self._lock = asyncio.Lock()
         """The lock that is held while logs are created, deleted or replaced."""
         self._to_retry: dict[TopicPartition, Uuid] = {}
-        """Partitions whose logs are retried because of a full disk or a foreign folder, with their topic ids."""
+        """The partitions whose logs must still be created, with their topic ids. Creating them has failed, for example
+        because the disk is full or a user's folder has the log's name.
+        """
         self._settings: dict[tuple[tuple[str, str], ...], TopicSettings] = {}
         """A cache of resolved topic settings, keyed by the topic's overrides. Most topics have the same overrides."""
         self._tiered_throttle = LogThrottle(math.inf)
@@ -136,8 +143,9 @@ class ReplicaPublisher:
         """Whether a change of the node's configuration affects topics and has not been applied to the replicas yet."""
 
     def reconfigure(self, layers: ConfigLayers) -> None:
-        """Applies the node's configuration. Resulting changes of topic settings reach the replicas with the same
-        metadata update."""
+        """Applies the node's changed configuration. If that changes any topic settings, the replicas get them later in
+        the same metadata update.
+        """
         self._layers = layers
         self._directories.are_strays_logs = layers.effective.barnabas_compatible_release is not None
         known, self._settings = self._settings, {}
@@ -154,8 +162,8 @@ class ReplicaPublisher:
         """Returns the configuration with which to open a log at startup, based on the metadata known so far.
 
         That metadata may be outdated, so the configuration always says that the log is tiered. The real setting is
-        applied when the replica is set up. The opposite mistake, opening a tiered log as a local one, would change the
-        log irreversibly.
+        applied when the replica is set up. Wrongly opening a local log as tiered can be corrected then, but opening a
+        tiered log as local would change the log irreversibly.
         """
         return msgspec.structs.replace(self._settings_of(topic).log_config, is_tiered=True, has_remote_store=False)
 
@@ -186,8 +194,9 @@ class ReplicaPublisher:
         return partial(self._apply_locked, topics, to_configure, is_first=is_first)
 
     def _take_roles(self, changes: LocalReplicaChanges) -> bool:
-        """Applies role changes synchronously, which is all that most metadata changes need. Returns False without any
-        effect if a partition is not hosted here yet, or if there are too many changes for one loop iteration.
+        """Makes replicas leaders or followers synchronously, which is all that most metadata changes need. Returns
+        False without any effect if a partition is not hosted here yet, or if there are too many changes for one loop
+        iteration.
         """
         if len(changes.leaders) + len(changes.followers) > CHANGED_AT_ONCE:
             return False
@@ -201,7 +210,9 @@ class ReplicaPublisher:
         return True
 
     async def retry_creation(self) -> None:
-        """Retries the logs that could not be created, if the metadata still has them. Call this periodically."""
+        """Tries again to create the logs whose creation has failed, if their partitions are still in the metadata. Call
+        this periodically.
+        """
         if not self._to_retry:
             return
         async with self._lock:
@@ -359,7 +370,7 @@ class ReplicaPublisher:
         return True
 
     def _adopt_future(self, wanted: _LocalPartition) -> bool:
-        """Uses the future log that an interrupted directory move has left as the partition's log. Returns False if a
+        """Makes the future log (the copy left by an interrupted directory move) the partition's log. Returns False if a
         new log has to be created instead.
         """
         name = wanted.topic_partition
@@ -392,10 +403,10 @@ class ReplicaPublisher:
             directory.forget_missing(name)
 
     def _has_unknown_topic(self, partition_log: Log) -> bool:
-        """Whether a log without a topic id has records, which may then belong to a deleted topic of the same name.
+        """Whether the log has records but no topic id. The records may then belong to a deleted topic of the same name.
 
-        A log's topic id is synced by its first flush. So this applies only if the node stopped uncleanly before that
-        flush. The caller renames such a log as stray, as Kafka does.
+        A log's topic id is synced by its first flush. So the id is missing only if the node stopped uncleanly before
+        that flush. The caller renames such a log as stray, as Kafka does.
         """
         never_flushed = partition_log.recovery_point == 0 and not self._directories.of(partition_log).had_clean_shutdown
         return never_flushed and partition_log.log_end_offset > 0
@@ -440,7 +451,8 @@ class ReplicaPublisher:
 
     async def replace_log(self, replica: Replica, copy: Log, is_wanted: Callable[[], bool]) -> bool:
         """Replaces a follower's log with `copy`, a synced log from `LogDirectories.begin_copy`. Returns False if the
-        copy is no longer wanted or has failed. Metadata changes wait meanwhile. The old log is kept as a stray log.
+        copy is no longer wanted or has failed. Metadata changes wait until the replacement is done. The old log is kept
+        as a stray log.
         """
         manager = self._manager
         name = replica.topic_partition
@@ -556,8 +568,8 @@ class ReplicaPublisher:
     def _is_side_of_difference(self, name: TopicPartition, topic_id: Uuid) -> bool:
         """Whether the log of a replica that was reassigned to another broker must be kept instead of deleted.
 
-        It must be kept if its records are known to differ from another replica's, because the operator may still want
-        them. The operator can waive that (`Replica.discardable_epoch`).
+        The log must be kept if its records are known to differ from another replica's, because the operator may still
+        want these records. The operator can also allow the deletion (`Replica.discardable_epoch`).
         """
         manager, key = self._manager, (topic_id, name.partition)
         replica = manager.find_by_id(*key)

@@ -1,4 +1,6 @@
-"""The interface through which replicas and request handlers use `broker.tiering`, which most nodes never import."""
+"""The interface through which replicas and request handlers use `broker.tiering`, without importing it. Most nodes
+never import that package.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +17,7 @@ if TYPE_CHECKING:
 
 
 class RemoteRecords(NamedTuple):
-    """Batches from remote storage. The first is whole, and the last may be cut off."""
+    """Record batches that were read from remote storage. The first batch is complete, but the last may be cut off."""
 
     ranges: Sequence[FileRange] = ()
     size: int = 0
@@ -85,8 +87,8 @@ class RemoteFetches(Protocol):
     def is_ready(self, replica: Replica, offset: int, is_read_committed: bool) -> bool: ...
 
     def release(self, replica: Replica, offset: int, is_read_committed: bool) -> None:
-        """Records that the result of a remote read has been put into a response, so that it no longer counts against
-        the limit for pending reads.
+        """Records that the result of a remote read has been put into a response, so that the read no longer counts
+        against the limit for pending reads.
         """
         ...
 
@@ -104,7 +106,9 @@ class RemoteStatus(Protocol):
         ...
 
     async def verify(self, replica: Replica, offset: int) -> VerifiedPart:
-        """Verifies the remote objects of a limited number of segments, starting at the offset. Raises ApiError."""
+        """Verifies some of the partition's segments in remote storage, starting at `offset`. One call covers only a
+        limited number of segments. Raises ApiError.
+        """
         ...
 
 
@@ -117,7 +121,7 @@ class RemoteTier(Protocol):
     def fetches(self) -> RemoteFetches: ...
 
     def apply_local_retention(self, replica: Replica) -> None:
-        """Checks the copies of the segments that are past local retention, and then deletes those segments."""
+        """Deletes the local segments that are past local retention, after checking their copies in remote storage."""
         ...
 
     async def compare_copies(self, replica: Replica, offset: int) -> ComparedCopies:

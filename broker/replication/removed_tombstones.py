@@ -11,9 +11,9 @@ reacts as follows:
 | is being copied, and started after the removal  | appends                                           |
 | is older than the removal                       | copies the log again (`broker/repair/recopy.py`)  |
 
-The offset is made durable before the compacted segment replaces the old one. Apache Kafka and earlier Barnabas releases
-neither store nor send this offset, and their followers ignore it. Tombstones that they remove are not tracked, but a
-stored offset stays valid.
+The stored offset is made durable before the compacted segment replaces the old one. Apache Kafka and earlier Barnabas
+releases neither store nor send this offset, and their followers ignore it. Tombstones that these versions remove are
+not tracked, but an offset that is already stored stays valid.
 """
 
 from __future__ import annotations
@@ -50,8 +50,8 @@ class _Removal(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Whether this log is a new copy that is still incomplete, and whose leader had removed the tombstones before the
     copying began.
 
-    Normally a follower whose log ends below `end_offset` may have missed tombstones, and must start over. Such a copy
-    may continue.
+    Normally a follower whose log ends below `end_offset` may have missed tombstones, and must start over. With this
+    flag set, the follower may continue instead.
     """
 
 
@@ -61,7 +61,7 @@ def _key(replica: Replica) -> _Key:
 
 class RemovedTombstones:
     """Stores for each log the offset up to which tombstones were removed. One file covers all log directories, so that
-    a log can move between them.
+    a log's entry stays valid when the log moves to another directory.
     """
 
     def __init__(self, environment: Environment, directory: str, image: Callable[[], MetadataImage]) -> None:
@@ -98,8 +98,8 @@ class RemovedTombstones:
         """Records that a follower begins to copy its log from scratch. `end_offset` is the offset up to which the
         leader has removed tombstones.
 
-        This is saved only by the next `store_changes`. If the node crashes before that, the follower may have to start
-        the copy again.
+        This record is saved to disk only by the next `store_changes`. If the node crashes before that, the follower may
+        have to start the copy again.
         """
         self._removals[_key(replica)] = _Removal(end_offset, replica.state.leader_epoch, is_copied=True)
 
@@ -149,8 +149,9 @@ class RemovedTombstones:
         self._stored = dict(self._removals)
 
     async def store_changes(self) -> None:
-        """Writes changed entries to disk; call this periodically. A failed write is ignored, because the next call
-        repeats it and the partition logs report disk failures themselves.
+        """Writes the changed offsets of removed tombstones to disk. Call this periodically.
+
+        A failed write is ignored. The next call repeats it, and the partition logs report disk failures themselves.
         """
         with suppress(StorageError):
             await self._store()

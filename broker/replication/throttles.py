@@ -1,9 +1,10 @@
 """Replication quotas: limits in bytes per second for replicas that are catching up (KIP-73, KIP-113).
 
 Topic settings list the throttled replicas, and broker settings give the rates; both are dynamic. The leader quota is
-checked when a follower reads, the follower quota when it sends a fetch, and the quota for directory moves before each
-copy. An in-sync replica is never throttled, since it would fall out of sync, but its traffic still counts. A quota is
-checked before a read and charged after it, so one read may exceed it and delay later ones.
+checked when the leader serves a follower's fetch. The follower quota is checked when a follower sends a fetch, and the
+quota for directory moves before each copy. An in-sync replica is never throttled, since it would fall out of sync, but
+its traffic still counts. A quota is checked before a read and charged after it, so one read may exceed it and delay
+later ones.
 
 Pure except for the clock. Counterpart: ReplicationQuotaManager, SensorAccess, SimpleRate; TopicConfigHandler and
 BrokerConfigHandler, which read the keys.
@@ -28,8 +29,9 @@ ALL: Final = None
 
 
 class SampledRate(WindowedSum):
-    """Measures bytes per second over the last `samples` windows of `window_s` each. The elapsed time counts from the
-    oldest sample, but is at least one window, so that the first bytes do not look like a spike."""
+    """Measures bytes per second over the last `samples` windows of `window_s` each. The bytes are divided by the time
+    since the oldest sample, but by at least one window, so that the first bytes do not look like a spike.
+    """
 
     __slots__ = ()
 
@@ -87,7 +89,7 @@ class ReplicationQuota:
         self._rate.record(size, self._clock.monotonic())
 
     def record_of(self, topic_partition: TopicPartition, size: int) -> None:
-        """Counts the bytes if the partition is throttled."""
+        """Counts `size` bytes against the quota, if the partition is throttled."""
         if self._throttled and self.is_throttled(topic_partition):
             self.record(size)
 
@@ -140,7 +142,9 @@ class ReplicationQuotas:
 
 
 def throttled_partitions(text: str, broker_id: int) -> frozenset[int] | None:
-    """Returns the broker's partitions from a list of throttled replicas (`partition:broker,...`), or ALL for `*`."""
+    """Parses a list of throttled replicas (`partition:broker,...`), and returns the partitions that it lists for
+    `broker_id`. Returns ALL for `*`.
+    """
     if text == "*":
         return ALL
     pairs = (entry.strip().split(":") for entry in text.split(","))

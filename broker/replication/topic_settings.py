@@ -53,7 +53,9 @@ class TopicSettings(msgspec.Struct, frozen=True, kw_only=True):
     is_synced: bool
     """Whether flush.messages is 1, so that records are acknowledged and committed only after they are synced."""
     restore_epoch: int = 0
-    """The first leader epoch after a restore that may have lost records; 0 if there was none."""
+    """The partition's first leader epoch after a restore from a backup, if that restore may have lost records. 0 if
+    there was no such restore.
+    """
 
 
 def effective_overrides(topic: str, overrides: Mapping[str, str]) -> Mapping[str, str]:
@@ -79,8 +81,8 @@ def always_synced_topics(config: NodeConfig, image: MetadataImage) -> set[str]:
     """Returns the topics that have flush.messages=1 regardless of their settings.
 
     One is the schema registry's topic, where a lost record would let a schema id be assigned twice. The other is the
-    transaction log, but only if `barnabas.transaction.sync.enable` is set and one of its partitions has a single
-    replica.
+    transaction log, but only if `barnabas.transaction.sync.enable` is set and one of that topic's partitions has a
+    single replica.
     """
     topics = {SCHEMAS_TOPIC}
     log = image.topics.by_name.get(TRANSACTION_STATE_TOPIC)

@@ -3,14 +3,14 @@
 A pass rewrites all segments before the first of these:
 
 - the active segment;
-- the one with the last stable offset, which is never above the high watermark;
-- one that has not been synced yet, because recovery may still truncate it;
-- one that is too young for min.compaction.lag.ms.
+- the segment with the last stable offset, which is never above the high watermark;
+- a segment that has not been synced yet, because recovery may still truncate it;
+- a segment that is too young for min.compaction.lag.ms.
 
-Records from the first dirty offset on are not compacted yet. A pass is due if they are a large enough share
-(min.cleanable.dirty.ratio), or if some have waited for longer than max.compaction.lag.ms. The log cleaner also
-starts one when the tombstones of the compacted part have expired. Kafka's counterpart:
-LogCleanerManager.cleanableOffsets, LogToClean.
+Records from the first dirty offset on are not compacted yet. A pass is due if these records are a large enough share
+(min.cleanable.dirty.ratio), or if some have waited for longer than max.compaction.lag.ms. The log cleaner also starts a
+pass when the tombstones of the compacted part have expired. Kafka's counterpart: LogCleanerManager.cleanableOffsets,
+LogToClean.
 """
 
 from __future__ import annotations
@@ -27,11 +27,11 @@ class SegmentSummary(NamedTuple):
     base_offset: int
     size: int
     first_timestamp: int = -1
-    """The largest timestamp in the segment's first batch, or -1 if it has none. It matters only to
+    """The largest timestamp in the segment's first batch, or -1 if there is none. This value is only needed for
     max.compaction.lag.ms.
     """
     largest_timestamp: int = -1
-    """The largest timestamp in the segment. Only min.compaction.lag.ms needs it."""
+    """The largest timestamp in the segment. This value is only needed for min.compaction.lag.ms."""
 
 
 class LogSummary(NamedTuple):

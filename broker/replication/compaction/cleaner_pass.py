@@ -1,4 +1,5 @@
-"""One compaction pass over one log: sends the job to a compactor, and swaps in each segment that it reports.
+"""One compaction pass over one log: sends the job to a compactor (a child process), and swaps each segment that the
+compactor has finished into the log.
 
 The event loop keeps owning the log. The compactor reads only sealed segments, and its output is not part of the log
 until it is swapped in (`storage/segment_replacement.py`). If the log is truncated, moved, deleted or no longer
@@ -38,7 +39,7 @@ T = TypeVar("T")
 ABORT_CHECK_S: Final = 1.0
 """The interval between checks whether a running compaction pass is still needed."""
 RETRY_S: Final = 1.0
-"""The delay before retrying a step that failed on a full disk."""
+"""The delay before retrying a step of a compaction pass that failed on a full disk."""
 
 
 class CleanerConfig(msgspec.Struct, frozen=True):
@@ -60,8 +61,8 @@ class CleanerPass:
         self._manager = manager
         self._log = replica.log
         self._directory = replica.log.directory
-        """The path of the log's folder when the pass began. It is saved because the log may be renamed during the pass,
-        and another log may then take this path.
+        """The path of the log's folder when the pass began. The path is saved because the log may be renamed during the
+        pass, and another log may then take this path.
         """
         self._truncations = replica.log.truncations
         self._given_up: asyncio.Future[None] = asyncio.get_running_loop().create_future()
@@ -72,8 +73,8 @@ class CleanerPass:
         """Aborts the compaction pass.
 
         If a segment is just being swapped in, that swap is normally finished first, even if it has to wait for disk
-        space. Set `for_good` if the log is about to close. The swap then does not wait for disk space, and `Log.close`
-        or the next start finishes it.
+        space. Set `for_good` if the log is about to close. The swap then does not wait for disk space. `Log.close` or
+        the node's next start finishes the swap.
         """
         self._is_last |= for_good
         if not self.is_given_up:
@@ -99,7 +100,7 @@ class CleanerPass:
         )
 
     async def run(self, cleaner_config: CleanerConfig, rate: Callable[[], float]) -> CompactionResult | None:
-        """Runs the pass.
+        """Runs the compaction pass.
 
         `rate` returns the current I/O limit in bytes per second. Returns None if the pass was aborted. Raises
         CompactionError, or StorageError if the disk has failed. After an abort or an error, the compactor has been
@@ -120,7 +121,7 @@ class CleanerPass:
 
     def _claim_segments(self) -> list[Segment]:
         """Returns the segments to compact, and protects them from retention until the pass ends. Returns an empty list
-        if the pass is no longer needed or another task has claimed the segments.
+        if the pass is no longer needed, or if another task has claimed the segments.
         """
         if not self._is_wanted or self._log.segments_owner is not None:
             return []
@@ -222,7 +223,7 @@ def _job(
     bytes_per_second: float,
     now_ms: int,
 ) -> CompactionJob:
-    """Builds the job. This reads files, so it runs on an executor."""
+    """Builds the job that tells the compactor process what to compact. This reads files, so it runs on an executor."""
     end_offset, config = cleanable.end_offset, log.config
     # The owner may add producers meanwhile.
     producers = list(log.producer_state.producers.values())

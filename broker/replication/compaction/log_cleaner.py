@@ -1,15 +1,15 @@
 """The log cleaner: decides which logs to compact, when, and with how many compactors.
 
 Every log.cleaner.backoff.ms, and after each pass, it picks the log with the highest dirty ratio and starts a pass if a
-compactor is free. Inspecting an unchanged log is almost free: the result is cached until the log's segments or settings
-change, or it expires. Disk access runs on executors. Afterwards the cleaner deletes old segments of compacted logs that
-also have the delete policy, or whose log start offset has advanced.
+compactor is free. Inspecting an unchanged log is almost free: the result is cached until it expires or the log's
+segments or settings change. Disk access runs on executors. Afterwards the cleaner deletes old segments of compacted
+logs that also have the delete policy, or whose log start offset has advanced.
 
 Unlike in Kafka, a log without new records gets one more pass when its last tombstone has expired. The cleaner waits for
 the last tombstone to expire, not the first, so that a log which is compacted regularly needs no extra passes.
 
-A log whose pass fails is uncleanable for a while, which is logged once with the cause; Kafka skips such a log until the
-broker restarts. Compactors start on demand and exit after a minute without work.
+A log whose pass fails is skipped for a while as uncleanable, and the cause is logged once. Kafka skips such a log until
+the broker restarts. Compactors start on demand and exit after a minute without work.
 
 Counterpart: LogCleaner, LogCleanerManager; KIP-58, KIP-354.
 """
@@ -46,16 +46,18 @@ logger = logging.getLogger(__name__)
 
 FILTERED_AT_ONCE: Final = 512
 INSPECTED_AT_ONCE: Final = 64
-"""The number of logs inspected per executor call."""
+"""The number of logs that the log cleaner checks for due compaction in one executor call."""
 INSPECTION_TTL_MS: Final = 60_000
 """How long the result of inspecting a log is cached, if the log has min.compaction.lag.ms or max.compaction.lag.ms
 set.
 """
 INSPECTION_TIME_RATIO: Final = 0.1
-"""The maximum fraction of time spent on inspections, however small log.cleaner.backoff.ms is."""
+"""The maximum fraction of time that the log cleaner spends on checking which logs need compaction, however small
+log.cleaner.backoff.ms is.
+"""
 REST_S_MAX: Final = 5.0
 IDLE_S: Final = 60.0
-"""How long an idle compactor is kept."""
+"""How long an idle compactor process keeps running before the log cleaner stops it."""
 FIRST_PAUSE_S: Final = 60.0
 LONGEST_PAUSE_S: Final = 3600.0
 """The maximum backoff for a log whose compaction pass has failed. The backoff starts at `FIRST_PAUSE_S`, and doubles
@@ -76,7 +78,7 @@ class CleanerStats:
         self.delay_ms = 0
         """The longest time by which a log exceeded max.compaction.lag.ms at the last inspection."""
         self._last: deque[CompactionStats] = deque()
-        """The statistics of the latest passes, one per concurrent compactor."""
+        """The statistics of the most recent compaction passes. As many are kept as passes can run at the same time."""
 
     def looked(self, now_ms: int, dirty_ratio: float, delay_ms: int) -> None:
         self.last_inspection_ms, self.dirty_ratio, self.delay_ms = now_ms, dirty_ratio, delay_ms
@@ -92,7 +94,7 @@ class CleanerStats:
 
     @property
     def recopied_ratio(self) -> float:
-        """The ratio of bytes written to bytes read."""
+        """The ratio of bytes written to bytes read in the most recent compaction passes."""
         return sum(each.bytes_written for each in self._last) / max(sum(each.bytes_read for each in self._last), 1)
 
     @property
@@ -174,13 +176,16 @@ class _Inspection:
         )
 
     def roll_inspected_segment(self, log: Log, now_ms: int) -> None:
-        """Rolls the active segment, unless a write has already rolled it since the inspection."""
+        """Rolls the active segment, unless a write has already rolled it since the log was checked for due
+        compaction.
+        """
         if log.active is self._segments[-1]:
             log.roll(now_ms)
 
     def is_still_there(self, log: Log) -> bool:
-        """Whether this inspection is still good for starting a compaction pass. It is if the segments to compact and
-        the log's settings have not changed since. Appends do not matter."""
+        """Whether a compaction pass can still start from the result of this check of the log. That requires that the
+        segments to compact and the log's settings have not changed since the check. Appends do not matter.
+        """
         end_offset = self.cleanable.end_offset
         count = bisect_left(self._segments, end_offset, key=attrgetter("base_offset"))
         return (
@@ -218,14 +223,14 @@ class LogCleaner:
         self._clock = manager.clock
         self.stats = CleanerStats(self._clock.wall_ms())
         self._found: dict[Replica, _Inspection] = {}
-        """The last inspection of each compacted log."""
+        """For each compacted log, the result of the last check whether it needs compaction."""
         self._passes: dict[Replica, CleanerPass] = {}
         self._tasks: set[asyncio.Task[None]] = set()
         self._failures: dict[Replica, _CleanerFailure] = {}
         self._idle: list[tuple[Compactor, float]] = []
         """The compactors that are not running a pass, each with the time when it became idle."""
         self._compactor_failure: _CleanerFailure | None = None
-        """Why no compactor can be started, if that is the case."""
+        """Why no compactor process can be started. None if there is no such failure."""
         self._tombstones = KeptTombstones(manager)
         self._has_news = asyncio.Event()
         self._is_stopping = False
@@ -238,7 +243,9 @@ class LogCleaner:
             self._task = asyncio.get_running_loop().create_task(self._run(), name="log cleaner")
 
     async def stop(self) -> None:
-        """Aborts all passes. Swaps in progress are complete when this returns."""
+        """Aborts all compaction passes. If a compacted segment is just being swapped into its log, this waits for the
+        swap.
+        """
         self._is_stopping = True
         if self._task is not None:
             self._task.cancel()
@@ -307,7 +314,9 @@ class LogCleaner:
                     await self._has_news.wait()
 
     async def _clean_dirtiest(self) -> bool:
-        """Inspects the compacted logs, and starts a pass if one is due and a compactor is free."""
+        """Starts a compaction pass for the log with the highest dirty ratio among those that are due, if a compactor is
+        free. Returns whether a pass was started.
+        """
         now_ms = self._manager.retention_clock.wall_ms()
         await self._refresh_inspections(now_ms)
         dirtiest: tuple[float, Replica, _Inspection] | None = None
@@ -334,8 +343,8 @@ class LogCleaner:
         return self._begin(dirtiest[1], dirtiest[2])
 
     def _can_remove_tombstones(self, replica: Replica, candidate: CleanableRange, now_ms: int) -> bool:
-        """Whether the tombstones that earlier passes have kept can all be removed now: they have expired, and all
-        replicas are in sync.
+        """Whether the tombstones that earlier compaction passes have kept can all be removed now. That requires that
+        they have expired and that all replicas are in sync.
         """
         log = replica.log
         if not candidate.clean_bytes or candidate.end_offset < candidate.first_dirty_offset:
@@ -357,7 +366,7 @@ class LogCleaner:
         return failure is None or self._clock.monotonic() >= failure.until_s
 
     async def _refresh_inspections(self, now_ms: int) -> None:
-        """Inspects each compacted log again if its cached inspection is outdated."""
+        """Checks again whether each compacted log needs compaction, unless the log's cached result is still valid."""
         known: dict[Replica, _Inspection] = {}
         changed: list[Replica] = []
         slicer = TimeSlicer(self._clock)
@@ -421,7 +430,8 @@ class LogCleaner:
     def _begin(self, replica: Replica, looked: _Inspection) -> bool:
         """Starts a compaction pass.
 
-        Returns False instead if another pass or a truncation has changed the log since it was inspected.
+        Returns False instead if another pass or a truncation has changed the log since the check that produced
+        `looked`.
         """
         log, found = replica.log, looked.cleanable
         if not looked.is_still_there(log) or log.replacement is not None or log.segments_owner or log.needs_repair:
@@ -481,7 +491,7 @@ class LogCleaner:
         logger.log(level, "%s: %s. Retrying in %d s, and then with backoff", what, error, failure.pause_s)
 
     async def _end_idle(self) -> None:
-        """Stops compactors that have been idle for long, and forgets dead ones."""
+        """Stops the compactor processes that have been idle for `IDLE_S`, and forgets those that have died."""
         now_s = self._clock.monotonic()
         old = [each for each in self._idle if each[0].is_gone or now_s - each[1] >= IDLE_S]
         self._idle = [each for each in self._idle if each not in old]
@@ -495,7 +505,7 @@ class LogCleaner:
         return self._config.log_cleaner_io_max_bytes_per_second / max(len(self._passes), 1)
 
     def _share_rate(self) -> None:
-        """Redistributes the I/O rate limit after the number of passes has changed."""
+        """Divides the I/O rate limit among the running compaction passes. Called when their number has changed."""
         for each in self._passes.values():
             each.compactor.limit(self._rate)
 

@@ -1,8 +1,8 @@
 """Writes a log directory's checkpoints (recovery points and log start offsets) on demand.
 
 One write runs at a time, and requests that arrive meanwhile share the next. Otherwise checkpoints are written
-periodically (`maintenance.py`). That is enough for anything that recovery can reconstruct, but not for a log start
-offset set by DeleteRecords.
+periodically (`maintenance.py`). Periodic writes are enough for anything that recovery can reconstruct. They are not
+enough for a log start offset set by DeleteRecords.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ class CheckpointWriter:
         """Writes the directory's checkpoint files, and returns a future.
 
         When the future completes, the files normally have the current offsets of `logs`, and list no deleted log. But
-        the future also completes without an error if the directory is offline or full. If it was full, the directory's
+        the future also completes without an error if the directory is offline or full. If the directory was full, its
         `is_checkpoint_due` is set, and the write has to be repeated.
         """
         for log in logs:

@@ -6,7 +6,7 @@ old log is renamed, the rename is synced, and the future log takes its name. The
 synced first, so a move never reduces durability. None of this blocks the event loop.
 
 A node that stops or crashes during a move resumes it at the next start. If it crashes between the two renames, only the
-future log exists; it is complete, and is adopted (`adopt`).
+future log exists; that log is complete, and becomes the partition's log (`adopt`).
 
 For a tiered log, only the local segments are copied. The future log starts after the remote part, like a new follower's
 log.
@@ -43,11 +43,11 @@ logger = logging.getLogger(__name__)
 
 COPY_BYTES: Final = 1024 * 1024
 COPIES_PER_ROUND: Final = 16
-"""The number of chunks that a directory move copies before it checks again that it is still wanted."""
+"""The number of chunks that a directory move copies before it checks again whether the move has been cancelled."""
 LAST_BYTES_MAX: Final = 2 * 1024 * 1024
 """The most bytes that a directory move copies while appends are paused. That takes a few milliseconds."""
 PREFERRED_MAX: Final = 10_000
-"""The maximum number of partitions whose requested log directory is remembered until they are created on this broker.
+"""The maximum number of requested log directories to remember for partitions that do not exist on this broker yet.
 Beyond this limit, the oldest requests are forgotten.
 """
 RETRY_S: Final = 1.0
@@ -167,7 +167,7 @@ class DirectoryMoves:
     # Starting.
 
     def resume(self, replica: Replica) -> None:
-        """Continues with a move that was in progress when the node stopped."""
+        """Continues moving the replica to another log directory, if that move was in progress when the node stopped."""
         future = self._directories.future_logs.get(replica.topic_partition)
         if future is None or replica.topic_partition in self._moves:
             return
@@ -187,9 +187,9 @@ class DirectoryMoves:
 
         `assigned` is the id of the replica's log directory according to the metadata.
 
-        Returns None if there is no future log. It also returns None if a directory is offline or `assigned` is no
-        longer among this node's directories, because the original log may then still exist there. Raises StorageError
-        if the future log cannot be renamed.
+        Returns None if there is no future log. Also returns None if a log directory is offline, or if `assigned` is no
+        longer one of this node's directories. In these two cases, the original log may still exist in the unavailable
+        directory. Raises StorageError if the future log cannot be renamed.
         """
         directories = self._directories
         future = directories.future_logs.get(topic_partition)
@@ -203,14 +203,18 @@ class DirectoryMoves:
         return future
 
     def drop_strays(self) -> None:
-        """Marks future logs as stray if their partitions are not assigned to this broker."""
+        """Renames future logs (the copies made by directory moves) as stray, if their partitions are not assigned to
+        this broker.
+        """
         manager = self._manager
         for topic_partition, future in list(self._directories.future_logs.items()):
             if manager.find(*topic_partition) is None and manager.offline_topic_id(topic_partition) is None:
                 self._set_aside(future)
 
     async def stop(self) -> None:
-        """Ends all moves. Their future logs stay as they are, for the next start."""
+        """Stops all directory moves. Their unfinished copies (future logs) stay on disk, so that the moves resume when
+        the node starts again.
+        """
         self._is_stopping = True
         for move in self._moves.values():
             move.is_cancelled = True
@@ -267,7 +271,9 @@ class DirectoryMoves:
             return False
 
     async def _advance(self, move: _Move) -> bool:
-        """Runs one round of copying. Returns True once the future log has replaced the old one."""
+        """Copies the next chunks of the log to the target directory. Returns True once the copy (the future log) has
+        replaced the old log.
+        """
         manager, replica = self._manager, move.replica
         quota = manager.quotas.moves
         wait_s = quota.wait_s
@@ -294,8 +300,9 @@ class DirectoryMoves:
         return await self._finish(move, move.future)
 
     async def _advance_start(self, move: _Move) -> bool:
-        """Advances the copy's log start offset to that of the log and persists it, so that deleted records do not
-        return after a crash. Returns whether it changed."""
+        """Advances the future log's start offset to that of the current log, and checkpoints it. Deleted records then
+        do not return after a crash. Returns whether the offset changed.
+        """
         current, future, directory = move.replica.log, move.future, self._directories.directories[move.path]
         assert future is not None
         future.update_high_watermark(current.high_watermark)
@@ -370,7 +377,9 @@ class DirectoryMoves:
         replica.replace_log(future)
 
     def _complete_replacement(self, replica: Replica, current: Log, future: Log, failure: Exception | None) -> bool:
-        """Completes the move after `current` was renamed. `failure` is the error from syncing its directory, if any."""
+        """Completes the move after the old log, `current`, has been renamed. `failure` is the error from syncing the
+        old log's directory, if any. Returns whether the future log has replaced the old log.
+        """
         directories, name = self._directories, replica.topic_partition
         if isinstance(failure, StorageError) and not isinstance(failure, TransientStorageError):
             self._manager.storage_failed(failure)
@@ -455,7 +464,9 @@ def _copy_some(current: Log, future: Log, leader_epoch: int, now_ms: int, copies
 
 
 def _copy_last(current: Log, future: Log, leader_epoch: int, now_ms: int, *, is_synced: bool) -> tuple[bool, int]:
-    """Copies the remainder while appends are paused. Returns whether the copy is complete, and the number of bytes."""
+    """Copies the last records to the future log while appends are paused. Returns whether the copy is complete, and the
+    number of bytes copied.
+    """
     if _has_diverged(current, future):
         return False, 0
     size = _copy(current, future, leader_epoch, now_ms, LAST_BYTES_MAX)

@@ -1,11 +1,12 @@
 """Flushes logs to disk off the event loop, in rounds for each log directory.
 
-A round takes all logs that wait, and hands them to the directory's thread at once. Requests that arrive meanwhile are
-covered by the next round (group commit). If syncs are slow, a round spreads over several threads and the next round
-does not wait for it, so that the disk can combine the syncs. A log is in one round at a time. A slow directory delays
-only its own logs. A failed sync is never retried: the directory goes offline.
+A round takes all logs that are waiting for a flush, and hands them to the directory's thread at once. Requests that
+arrive meanwhile are covered by the next round (group commit). If syncs are slow, a round spreads over several threads,
+and the next round starts without waiting for it. The disk can then combine the syncs. A log is in one round at a time.
+A slow directory delays only its own logs. A failed sync is never retried: the directory goes offline.
 
-Most flushes are one sync of an open file. Those take a fast path (`sync_fast_path.py`), and wait for no other log.
+Most flushes are one sync of an open file. These flushes take a fast path (`sync_fast_path.py`), and wait for no other
+log.
 
 The logs of followers that are catching up are flushed in separate, small rounds, one round at a time. After a start
 there can be thousands of these logs, each with several files to sync, and producers must not wait behind them.
@@ -33,11 +34,12 @@ if TYPE_CHECKING:
 DISK_FULL_RETRY_S: Final = 1.0
 SYNC_THREADS: Final = 16
 THREAD_SHARE_S: Final = 0.002
-"""How many seconds of syncs each thread should get when many logs are flushed together. For example, 40 logs whose
-syncs take 0.2 ms each need 8 ms in total, and so are spread over 4 threads."""
+"""The seconds of work to give each thread when many logs are flushed together. For example, 40 logs whose syncs take
+0.2 ms each need 8 ms in total, and so are spread over 4 threads.
+"""
 SLOW_SYNC_S: Final = 0.001
-"""The average sync duration from which flushes overlap: a group of flushes may then start before the previous group has
-finished.
+"""If a sync takes at least this long on average, flushes overlap: a group of flushes may start before the previous
+group has finished.
 
 Overlapping makes the groups smaller, which costs CPU time. So it is only worthwhile if syncs are slow.
 """
@@ -53,7 +55,9 @@ class _DirectoryQueue:
         self.path = path
         self.waiting: dict[Replica, int | None] = {}
         self.catching_up: dict[Replica, int | None] = {}
-        """The followers that are catching up and wait for a flush. They are flushed in separate, small rounds."""
+        """The followers that are catching up and need a flush, each with the offset to sync up to (None for the log
+        end). They are flushed in small groups, separately from the other logs.
+        """
         self.is_catch_up_running = False
         self.is_scheduled = False
         self.running_calls = 0
@@ -156,8 +160,9 @@ class Flusher:
     def _flush_alone(self, replica: Replica, up_to: int | None) -> None:
         """Flushes one log immediately, instead of with the next group of logs.
 
-        This is for a busy log in a slow directory. The directory's thread is writing to such a log most of the time,
-        and a flush can only begin between two writes. When the next group starts, the log would probably be busy again.
+        This is for a busy log in a slow directory. The directory's thread is writing to a busy log most of the time,
+        and a flush can only begin between two writes. If the flush waited for the next group, the thread would probably
+        be writing to the log again.
         """
         log = replica.log
         if log.failure is not None or replica.is_stopped:
@@ -247,7 +252,9 @@ def _split(flushes: list[_Flush], threads: int) -> list[list[_Flush]]:
 
 
 async def sync_replicas(replicas: Iterable[Replica], timeout_s: float) -> bool:
-    """Syncs the logs up to their present ends. Returns False after an error, a lost leadership or the timeout."""
+    """Syncs the logs up to their present ends. Returns False if a sync fails, a replica loses its leadership, or the
+    timeout passes.
+    """
     unsynced = [each for each in replicas if each.log.unflushed_messages > 0]
     if not unsynced:
         return True

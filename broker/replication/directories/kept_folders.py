@@ -1,7 +1,7 @@
 """Reports unused data in the log directories: users' folders that are named like partitions, stray logs, and stale
 segment files.
 
-The operator resolves each by moving or removing it, so the node checks periodically whether they are still
+The operator resolves a report by moving or removing the data. So the node checks periodically whether the data is still
 there.
 """
 

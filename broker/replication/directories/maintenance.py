@@ -28,7 +28,9 @@ from storage.log import Log
 SLICE: Final = 128
 CHECKPOINT_SLICE: Final = 128
 SCAN_SLICE: Final = 1024
-"""The number of replicas per loop iteration, for jobs that only read a few values of each replica."""
+"""The number of replicas to process per event loop iteration, for maintenance jobs that only read a few values of each
+replica.
+"""
 UNSYNCED_BYTES_MAX: Final = 64 << 20
 """The most unsynced bytes that may remain in a log directory after each periodic sync (`SYNC_INTERVAL_S`). This limits
 the time for crash recovery, which has to rewrite all unsynced bytes.
@@ -42,7 +44,7 @@ REMOVAL_CHECK_S: Final = 5.0
 FULL_DISK_CHECK_S: Final = 1.0
 REMOVAL_LANE: Final = "removals"
 DELETED_AT_ONCE: Final = 64
-"""The number of a log's old segments renamed for deletion per loop iteration."""
+"""The number of old segments that retention renames for deletion in one log, per event loop iteration."""
 
 
 class LogMaintenance:
@@ -112,17 +114,20 @@ class LogMaintenance:
                 self._manager.run_in_order(directory.path, job.run)
 
     async def apply_retention(self) -> None:
-        """Finds old segments on an executor, since that may read indexes, and deletes them on the event loop.
+        """Deletes the segments that are past retention. The search for them runs on an executor, since it may read
+        indexes. The deletion runs on the event loop.
 
-        Compacted logs are skipped, because the log cleaner applies their retention. As in Kafka, they have no retention
-        if the cleaner is disabled.
+        Compacted logs are skipped, because the log cleaner applies their retention. As in Kafka, compacted logs have no
+        retention if the cleaner is disabled.
         """
         for _, replicas in self._by_directory():
             plain = [each for each in replicas if not each.log.config.is_compacted]
             await delete_old_segments(self._manager, plain)
 
     async def free_full_disks(self) -> None:
-        """Applies retention and removes deleted files without the usual delays, while a disk is full."""
+        """While a disk is full, applies retention and removes the files of deleted segments without the usual
+        delays.
+        """
         if any(directory.space.is_low for directory in self._directories.online):
             await self.apply_retention()
             await self.remove_files()

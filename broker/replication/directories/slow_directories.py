@@ -1,9 +1,9 @@
 """Detects slow log directories, and moves their writes from the event loop to a thread.
 
-An append normally takes microseconds in the page cache, less than a hop to a thread. But during a sync, or on a hung
-disk, the same write takes milliseconds and stalls the whole loop. `SlowDirectories` detects this, and while it lasts
-`DirectoryThread` performs all changes to that directory's logs. One hop serves all work, for any partition, that
-arrived in one loop iteration or while the thread was busy.
+An append normally takes microseconds in the page cache, less than a handoff to a thread. But during a sync, or on a
+hung disk, the same write takes milliseconds and stalls the whole loop. `SlowDirectories` detects such writes. While a
+directory is slow, `DirectoryThread` performs all changes to its logs. One handoff to the thread carries all work, for
+any partition, that arrived in one loop iteration or while the thread was busy.
 
 Kafka has no counterpart: its request threads block on the disk.
 """
@@ -28,18 +28,22 @@ SLOW_FOR_FACTOR: Final = 10
 SLOW_FOR_S: Final = 5.0
 """The longest time that a log directory counts as slow after its last slow write.
 
-Each slow write extends that time by SLOW_FOR_FACTOR times its own duration, up to this limit. So a brief stall has only
-a brief effect. That matters because all writes of a slow directory go to its thread, where a small write takes three
-times as much CPU time as on the event loop.
+Each slow write extends that time by the write's duration multiplied by SLOW_FOR_FACTOR, up to this limit. So a brief
+stall has only a brief effect. That matters because all writes of a slow directory go to its thread, where a small write
+takes three times as much CPU time as on the event loop.
 """
 WAITS_SAMPLE_S: Final = 0.001
 """How long a reading of the event loop thread's wait counters (`ThreadWaits`) is reused. Reading the counters takes
 longer than a small write. Reusing a reading makes the measured wait wrong by at most this time."""
 STRETCH_S: Final = 0.005
-"""The longest time that a directory's thread works before it reports results to the event loop."""
+"""The longest time that a slow log directory's thread works on its queue before it reports the results to the event
+loop.
+"""
 
 ReadWaits: TypeAlias = Callable[[], ThreadWaits]
-"""A function that returns the wait counters of the calling thread."""
+"""A function that returns the calling thread's counters of waits, which show whether a write waited for the disk or for
+a CPU.
+"""
 
 
 def _waited_for_disk(took_s: float, before: ThreadWaits, after: ThreadWaits) -> bool:
@@ -62,7 +66,9 @@ class SlowDirectories:
         self._sampled_s = -math.inf
         self._waits: ThreadWaits | None = None
         self.suspects: dict[str, float] = {}
-        """The directories with a recent long write, each with the time when it stops being suspect."""
+        """The log directories with one recent long write, which a second long write can mark as slow. Each maps to the
+        time at which its entry expires.
+        """
         self.slow: dict[str, float] = {}
 
     def time_write(self, log_dir: str, write: Callable[[], T]) -> T:
@@ -77,8 +83,8 @@ class SlowDirectories:
             self.after_write(log_dir, before)
 
     def before_write(self, log_dir: str) -> tuple[float, ThreadWaits | None]:
-        """Starts timing a write. Pass the result to `after_write` on the same thread. It holds the current time and, if
-        the directory is suspect, the thread's wait counters.
+        """Starts timing a write. Pass the result to `after_write` on the same thread. The result holds the current
+        time. If the directory has had a long write recently, the result also holds the thread's wait counters.
         """
         before_s = self._clock.monotonic()
         if not (self.suspects and _is_until(self.suspects, log_dir, before_s)):
@@ -156,7 +162,9 @@ class DirectoryThread:
         self._is_busy = False
 
     def run(self, do: Callable[[], Any], done: Callable[[WorkResult | None], None]) -> None:
-        """Runs the work, and calls `done` on the event loop with its result. `done` gets None if the work never ran."""
+        """Runs `do` on the log directory's thread, and then calls `done` on the event loop with the result. `done` gets
+        None if `do` never ran.
+        """
         self._waiting.append(_Work(do, done))
         if not self._is_busy:
             self._is_busy = True

@@ -1,7 +1,7 @@
 """Queues a replica's appends while its log directory is slow (slow_directories.py), and writes them in order on the
 directory's thread, a few at a time.
 
-During a write that thread owns the log, so other changes on the event loop wait for it (`when_idle`). Reads continue as
+That thread owns the log during a write, so other changes on the event loop wait for it (`when_idle`). Reads continue as
 usual. Other slow operations, such as truncation, get exclusive use of the log in the same way (`run`).
 """
 
@@ -63,7 +63,7 @@ class QueueOwner(Protocol):
 
 
 class WriteQueue:
-    """The appends of one replica that wait for its log directory."""
+    """The queue of one replica's appends while its log directory is slow."""
 
     __slots__ = ("_deferred", "_directory_thread", "_has_grown", "_pending", "_replica", "is_writing")
 
@@ -85,7 +85,9 @@ class WriteQueue:
         guard: VerificationGuard | None = None,
         transaction_version: int = TRANSACTION_VERSION_UNKNOWN,
     ) -> asyncio.Future[AppendResult]:
-        """Queues the batch, which fixes its order. The future has the same result as `Replica.append`."""
+        """Queues the batch for writing. Batches are written in the order of these calls. The future has the same result
+        as `Replica.append`.
+        """
         future: asyncio.Future[AppendResult] = asyncio.get_running_loop().create_future()
         self._pending.append(_Write(batch, acks, now_ms, origin, guard, transaction_version, future))
         if not self.is_writing:
@@ -137,7 +139,9 @@ class WriteQueue:
             self._replica.advance_high_watermark()  # A follower's fetch would have moved it meanwhile.
 
     def _start_next(self) -> None:
-        """Gives the log to its next user: first to deferred work (`when_idle`), then to the queued writes."""
+        """Starts the next queued operation on the log. Deferred work (`when_idle`) runs first, and then the queued
+        writes.
+        """
         while self._deferred and not self.is_writing:
             self._deferred.popleft()()
         if self._replica.is_stopped:

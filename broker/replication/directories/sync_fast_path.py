@@ -20,7 +20,9 @@ if TYPE_CHECKING:
     from broker.replication.replica import Replica
 
 _Sync = tuple["Replica", FlushJob, DiskFile, DiskTimer, str, float]
-"""A running sync: the replica, its flush job, the file, the disk's timer, the log directory and the start time."""
+"""A running sync: the replica, its flush job, the file, the timer that measures the disk operation, the log directory
+and the start time.
+"""
 
 
 class SyncFastPath:

@@ -2,12 +2,13 @@
 
 A log does not record when a batch arrived. So a follower that copies old records would treat every producer in them as
 active, for a whole producer.id.expiration.ms. Record timestamps cannot show which producers have expired, because an
-active producer may write old timestamps. So before the fetch that can bring it into the ISR, the follower sends
-DescribeProducers, which Apache Kafka supports too. It then drops the producers that the leader no longer has.
+active producer may write old timestamps. So the follower sends DescribeProducers to the leader, before the fetch that
+can bring the follower into the ISR. Apache Kafka supports this request too. The follower then drops the producers that
+the leader no longer has.
 
-A follower that copies a compacted log also cannot tell whether compaction has removed a producer's last batch. The same
-response confirms the producer's last sequence (protocol/extensions/certain_sequences.py), so the follower can enforce
-it after becoming leader.
+A follower that copies a compacted log also cannot tell whether compaction has removed a producer's last batch. The
+DescribeProducers response confirms the producer's last sequence (protocol/extensions/certain_sequences.py), so the
+follower can enforce that sequence after becoming leader.
 
 Without a response the follower keeps all producers, and `ProducerState.gap_end` lets each of them skip sequence numbers
 once.
@@ -35,8 +36,8 @@ from storage.producer_state import ProducerState
 logger = logging.getLogger(__name__)
 
 PRODUCERS_PER_CHECK: Final = 50_000
-"""The number of new producers after which a follower checks its producers with the leader during a long copy. This
-limits the memory that expired producers use.
+"""While a follower copies old records, it asks the leader which producers are still active whenever it has seen this
+many new producers. This limits the memory that expired producers use.
 """
 PARTITIONS_PER_REQUEST: Final = 100
 
@@ -44,13 +45,13 @@ _Result: TypeAlias = DescribeProducersResponse.PartitionResponse
 
 
 class CopiedProducers:
-    """Asks one leader which producers its partitions have, and corrects the followers' producer state accordingly. It
-    uses a fetcher's connection.
+    """Asks one leader which producers its partitions have, and corrects the followers' producer state accordingly. The
+    requests use a replica fetcher's connection.
     """
 
     def __init__(self, host: FollowerHost, progress: MutableMapping[ProducerState, CopyProgress]) -> None:
-        """Creates the helper for one fetcher. All fetchers share `progress`, because a replica changes its fetcher
-        during a copy.
+        """Creates the helper for one fetcher. All fetchers share `progress`, because a replica can move to another
+        fetcher while it catches up.
         """
         self._host = host
         self._progress = progress
@@ -60,8 +61,10 @@ class CopiedProducers:
         """
 
     def on_append(self, replica: Replica, first_offset: int, high_watermark: int, leader_epoch: int) -> None:
-        """Marks the replica as due for a check of its producers, if this append calls for one. `first_offset` is the
-        log end offset before the append, and `high_watermark` is the leader's.
+        """Decides after a follower's append whether to compare the replica's producers with the leader's, and if so
+        adds the replica to `due`.
+
+        `first_offset` is the log end offset before the append. `high_watermark` is the leader's high watermark.
         """
         log, state = replica.log, replica.log.producer_state
         # A follower that returns copies only recent producers, unless compaction has overtaken it.

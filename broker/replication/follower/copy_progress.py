@@ -14,6 +14,8 @@ class CopyProgress:
     is planned.
     """
     producer_count: int = 0
-    """The number of producers that the log had after the last request to the leader."""
+    """The number of producers that the follower's log had when the follower last asked the leader about its
+    producers.
+    """
     leader_epoch: int = -1
     """The leader epoch of the follower's last append."""

@@ -1,8 +1,8 @@
 """The follower's fast path: it appends a response and sends the next fetch in the socket's callback.
 
-It runs while all partitions are in sync, and handles no errors. At the first unusual response, it hands control back to
-the fetcher's task, which processes the partitions that were not yet appended. A fetch acknowledges all records before
-its offset. So with flush.messages=1, the next fetch is sent only when those records have been synced.
+The fast path runs while all partitions are in sync, and handles no errors. At the first unusual response, it hands
+control back to the fetcher's task, which processes the partitions that were not yet appended. A fetch acknowledges all
+records before its offset. So with flush.messages=1, the next fetch is sent only when those records have been synced.
 """
 
 from __future__ import annotations
@@ -20,15 +20,17 @@ from broker.replication.throttles import ReplicationQuota
 from protocol.messages.fetch import FetchRequest, FetchResponse
 
 RUN_S: Final = 0.5
-"""The longest time that the fast path runs before it hands one response to the fetcher's task. This lets the task
-refresh the leader's address, the broker epoch and the fetch's maximum wait.
+"""The longest time that the fast path runs before it hands one response to the replica fetcher's asyncio task (the
+general path). This lets the task refresh the leader's address, the broker epoch and the fetch's maximum wait.
 """
 CALLBACK_S: Final = 0.005
 """The longest time spent on appending a response in the socket's callback. The fetcher's task appends the rest, in time
 slices.
 """
 SYNC_WAIT_MS: Final = 100
-"""How long the fast path waits for a sync before it leaves the wait to the fetcher's task."""
+"""How long the fast path waits for the follower's appends to be synced. After that, the fast path ends, and the replica
+fetcher's task continues the wait.
+"""
 
 
 class FastFetchLoop:
@@ -46,8 +48,9 @@ class FastFetchLoop:
         self._slow = slow
         self._quota = quota
         self._sync_deadlines: Deadlines = {}
-        """The timeout bucket that this object was last added to. While the fast path waits for a sync, the object is a
-        key in this dictionary. Removing the key cancels the timeout."""
+        """The dictionary of pending timeouts that this object was last added to. The object is a key in it while the
+        fast path waits for a sync. Removing the key cancels the timeout.
+        """
         self._advanced: list[FetchState] = []
         self.fetches = 0
         """The number of fetches that the fast path has built and sent, not counting the request that is passed to
@@ -57,8 +60,8 @@ class FastFetchLoop:
     def start(self, connection: LeaderConnection, request: FetchRequest) -> asyncio.Future[FetchResponse | None] | None:
         """Starts the fast path by sending an incremental fetch. Returns None if the connection is not open.
 
-        The future completes when the fast path ends: with a response that the caller must handle, or with None if the
-        caller only has to send the next request.
+        The returned future completes when the fast path ends. Its value is a response that the caller must handle, or
+        None if the caller only has to send the next request.
         """
         if not connection.send_now(request, self._on_response):
             return None
@@ -129,7 +132,9 @@ class FastFetchLoop:
             self._ended.set_result(None)
 
     def on_synced(self) -> bool:
-        """Sends the next fetch if all pending syncs have finished. Returns whether the loop was waiting for a sync."""
+        """Sends the next fetch if all pending syncs have finished. Returns whether the fast path was waiting for a
+        sync.
+        """
         if self not in self._sync_deadlines:
             return False
         if not (self._machine.is_syncing or self._ended.done()):

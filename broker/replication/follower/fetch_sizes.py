@@ -1,7 +1,8 @@
 """How many bytes of one partition a follower asks for. Pure.
 
 A backlog is copied at one fetch per round trip, so a distant leader needs large fetches. But large writes delay the
-syncs that producers wait for on the same disk, so the size grows only while syncing the backlog is quick.
+syncs that producers wait for on the same disk, so the fetch size grows only as long as the fetched records are synced
+quickly.
 """
 
 from __future__ import annotations
@@ -26,16 +27,16 @@ class FetchSizes:
         """Returns how many bytes to request in the first fetch of a replica outside the ISR, when its lag is still
         unknown.
 
-        `partitions` is the number of such replicas. They share a small total, because a large response would delay the
-        in-sync partitions that producers wait for.
+        `partitions` is the number of replicas that are about to make such a first fetch. They share a small number of
+        bytes, because a large response would delay the in-sync partitions that producers wait for.
         """
         return max(min(FIRST_FETCH_BYTES // partitions, self.in_sync_bytes), 1)
 
     def backlog_bytes(self, topic: str, partitions: int) -> int:
         """Returns the fetch size for a replica that has many old records to copy.
 
-        `partitions` is the number of such replicas. They share the total equally, so that a small backlog does not wait
-        behind a large one.
+        `partitions` is the number of replicas with such a backlog. They share the bytes of one fetch equally, so that a
+        small backlog does not wait behind a large one.
         """
         # A quota is charged after the read, and forgets it within seconds. So large reads would exceed a low rate.
         return (

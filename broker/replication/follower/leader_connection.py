@@ -1,4 +1,4 @@
-"""What a replica fetcher needs to reach its leader."""
+"""The settings and the connection interface that a replica fetcher needs to reach its leader."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ class FetcherId(NamedTuple):
 
 
 class LeaderConnection(Protocol):
-    """A connection to a leader that is made when it is needed, such as `network.peer.Peer`."""
+    """A replica fetcher's connection to a leader, such as `network.peer.Peer`. The connection is opened on demand."""
 
     async def send(self, request: Message, *, timeout_s: float | None = None) -> Message:
         """Sends the request and returns the response. Raises OSError if none arrives. The timeout applies to periods
@@ -50,7 +50,7 @@ class LeaderConnection(Protocol):
         ...
 
     def send_now(self, request: Message, on_response: Callable[[Message | OSError], None]) -> bool:
-        """Sends the request if the connection is open, and returns whether it is."""
+        """Sends the request at once if the connection is open. Returns False, without sending, if it is not open."""
         ...
 
     def close(self) -> None: ...

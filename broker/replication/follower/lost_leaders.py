@@ -1,10 +1,11 @@
 """Tracks leaders whose fetcher connection has just broken, so that Metadata responses can wait for the failover.
 
-When a leader dies, its clients immediately ask another broker for the new one. If they get the dead one, because the
-controller has yet to fence it, they retry after a backoff (Java) or a second (librdkafka), so a 50 ms failover costs
-them a second. The Metadata response is therefore delayed briefly, to see whether the leader refuses connections. If it
-does, the response waits until the metadata names a new leader. The wait ends at most a second after the connection
-broke, and is not repeated for that leader until a fetch from it has succeeded.
+When a leader dies, its clients immediately ask another broker for the new one. The response may still name the dead
+leader, because the controller has not fenced it yet. The clients then retry after a backoff (Java) or after a second
+(librdkafka), so a 50 ms failover can cost them a second. The Metadata response is therefore delayed briefly, to see
+whether the leader refuses connections. If it does, the response waits until the metadata names a new leader. The wait
+ends at most a second after the connection broke, and is not repeated for that leader until a fetch from it has
+succeeded.
 
 Kafka has no counterpart: it notices a dead broker only when its session expires.
 """
@@ -19,7 +20,7 @@ from broker.environment.environment import Clock
 
 DOUBT_S: Final = 0.15
 """How long Metadata responses are delayed after the connection to a leader has broken. If the leader then refuses a new
-connection, they are delayed for longer.
+connection, the responses are delayed for longer.
 """
 WAIT_MAX_S: Final = 1.0
 

@@ -9,7 +9,8 @@ election and producers may be waiting for them. So the fetcher sends an empty fe
 Barnabas leader answer both at once. An Apache Kafka leader does not react to that. Since new partitions tend to arrive
 in bursts, the maximum wait is also short right after an addition, and grows while no more are added.
 
-While all partitions are in sync, `fast_path.py` runs the iterations without this module's task.
+While all partitions are in sync, `fast_path.py` runs the iterations in the socket's callback, instead of in the
+fetcher's asyncio task.
 
 Counterpart: ReplicaFetcherThread, RemoteLeaderEndPoint.
 """
@@ -65,7 +66,7 @@ The wait starts short because more partitions often follow soon, and a waiting f
 """
 REMOTE_LOOKUPS_MAX: Final = 8
 SYNC_WAIT_S: Final = 1.0
-"""The longest time that a fetch waits for syncs."""
+"""The longest time that a follower delays its next fetch while the records that it has appended are being synced."""
 
 
 class ReplicaFetcher:
@@ -229,8 +230,8 @@ class ReplicaFetcher:
             self._fetchers.hand_over(_replica(state), state)
 
     async def _pause(self, pause_s: float | None) -> None:
-        """Waits until the fetcher is woken or `pause_s` has passed. With None, the limit is the end of the earliest
-        partition backoff.
+        """Waits until the fetcher is woken or `pause_s` has passed. If `pause_s` is None, waits at most until the
+        earliest backoff of a partition ends.
         """
         due_s = self.machine.next_due_s()
         if pause_s is None and due_s is not None:
@@ -275,7 +276,11 @@ class ReplicaFetcher:
         return self._connection
 
     async def _fetch(self, request: FetchRequest) -> FetchResponse | None:
-        """Sends the fetch. Returns None if the fast path has left no response to handle."""
+        """Sends the fetch request, and returns a response for the caller to handle.
+
+        While all partitions are in sync, the fast path takes over and may send many more fetches before this returns.
+        The result is None if the fast path has handled every response itself.
+        """
         settings = self._settings
         request.replica_state = FetchRequest.ReplicaState(
             replica_id=settings.broker_id, replica_epoch=self._fetchers.broker_epoch()
@@ -299,8 +304,8 @@ class ReplicaFetcher:
     def _wait_ms(self, now_s: float) -> int:
         """Returns `max_wait_ms` for the next fetch.
 
-        The result is 0 if some partitions still have changes to send to the leader. If a partition is backing off after
-        an error, the wait ends in time for its retry.
+        The result is 0 if another request must follow at once, because the leader has yet to be told about changes of
+        some partitions. If a partition is backing off after an error, the wait ends in time for its retry.
         """
         if self.machine.has_news:
             return 0
@@ -424,8 +429,8 @@ class ReplicaFetcher:
             self._report_partition_error(state, f"rejects fetches of partitions: {name}")
 
     def _report_partition_error(self, state: FetchState, cause: str, detail: str = "") -> None:
-        """Logs an error of a partition, once the partition has been failing for long enough. All partitions with the
-        same cause share one log line.
+        """Logs a partition's fetch error, once the partition has been failing for long enough. All partitions that fail
+        for the same cause share one log line.
         """
         self._peer_errors.report(
             (self, cause),

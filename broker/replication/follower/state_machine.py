@@ -2,15 +2,16 @@
 
     FETCHING        fetches from the log end offset; a request lists the partition only if it has changed
     OUT_OF_RANGE    the leader lacks that offset, so its log start and end offsets must be looked up
-    MOVED           the leader has that offset in remote storage only, so the end of that part must be looked up
+    MOVED           the leader has that offset in remote storage only, so the remote end offset must be looked up
     TRUNCATING      records that the leader lacks must be truncated (`cut`), then fetching resumes
     FENCED          the leader's epoch is newer than this node's metadata; waits to be added again
     OUTDATED        the leader has removed tombstones that this log lacks; waits to be added again with a new copy
 
-Pure: no I/O, no clock. The driver asks for truncations (`cuts`), offset lookups (`look_ups`) and the next fetch
-(`next_fetch`), executes them, and reports the results. A response applies only to partitions that have not changed
-since the request. After an error a partition backs off exponentially. The first pause is short, because most errors
-only mean that one broker has newer metadata. An out-of-sync partition also pauses while replication is throttled.
+Pure: no I/O, no clock. The replica fetcher asks for truncations (`cuts`), offset lookups (`look_ups`) and the next
+fetch (`next_fetch`), executes them, and reports the results. A response applies only to partitions that have not
+changed since the request. After an error a partition backs off exponentially. The first pause is short, because most
+errors only mean that one broker has newer metadata. An out-of-sync partition also pauses while replication is
+throttled.
 
 Truncation (KIP-101, KIP-279): each fetch carries the epoch of the last record. If the logs have diverged, the leader
 returns the last epoch and offset that they can have in common. The follower truncates accordingly and fetches again
@@ -55,11 +56,11 @@ NO_EPOCH: Final = -1
 NAMED_AT_ONCE: Final = 80
 """The most partitions that one fetch request adds to a fetch session.
 
-After a failover, adding thousands at once would block both brokers for a long time. So they are spread over consecutive
-requests.
+After a failover, adding thousands at once would block both brokers for a long time. So new partitions are spread over
+consecutive requests.
 
 Partitions that are already in the session do not count, and their new fetch offsets are always sent. Producers are
-waiting for those offsets, and without them the leader would send the same records again.
+waiting for those offsets, and without the offsets the leader would send the same records again.
 """
 CATCHING_UP_SHARE: Final = 0.25
 """The fraction of the partitions added by one fetch (`NAMED_AT_ONCE`) that is reserved for replicas that are catching
@@ -83,8 +84,8 @@ class PartitionRequest(msgspec.Struct, gc=False):
 
 
 class FollowerSession:
-    """The follower's side of a fetch session (KIP-227): tracks the partitions that the leader knows, and changes to
-    them.
+    """The follower's side of a fetch session (KIP-227): tracks which partitions the leader has in the session, and
+    which of them have changed.
 
     The first request is full and asks for a session; later ones list only changed and forgotten partitions. After a
     lost or inconsistent response the two sides may differ, so the next request is full again, and names the old
@@ -144,7 +145,9 @@ class FollowerSession:
         return code
 
     def accept(self) -> None:
-        """Advances the session epoch after a response that the fast path has handled. This replaces `finish`."""
+        """Advances the fetch session's epoch after a response that the fast path has handled. The fast path calls this
+        instead of `finish`.
+        """
         self._epoch = next_epoch(self._epoch)
 
     def continue_with(self, request: FetchRequest, states: Iterable[FetchState]) -> None:
@@ -176,7 +179,7 @@ class FollowerSession:
         return response.session_id in (NO_SESSION, self._id) and all(key in self.asked for key in named)
 
     def failed(self) -> None:
-        """Records that there was no response: the next request is a full one."""
+        """Records that a fetch got no response. The next request will be a full fetch, which lists all partitions."""
         self._epoch = INITIAL_EPOCH
 
 
@@ -288,9 +291,9 @@ class FetchState:
         """Whether the leader may be waiting for this replica before it advances the high watermark. Producers then wait
         for the replica too.
 
-        It becomes true as soon as the replica fetches from the leader's high watermark, which is before the metadata
-        shows the replica in the ISR. It becomes false if the replica is still behind the high watermark after a
-        response.
+        The flag becomes true as soon as the replica fetches from the leader's high watermark, which is before the
+        metadata shows the replica in the ISR. The flag becomes false if the replica is still behind the high watermark
+        after a response.
         """
         self.key: FetchKey = (replica.topic_id, replica.topic_partition.partition)
         self.leader_epoch = leader_epoch
@@ -303,21 +306,21 @@ class FetchState:
         self.had_backlog = False
         """Whether the replica was behind the leader's high watermark before the last response.
 
-        If so, the next response may be large even if the replica has caught up now. It contains all records that
-        producers wrote while the last response was being transferred.
+        If so, the next response may be large even if the replica has caught up now. That is because the next response
+        contains all records that producers wrote while the last response was being transferred.
         """
         self.has_matched = False
         """Whether a fetch has succeeded since the last truncation, which shows that the log has not diverged from the
         leader's.
         """
         self.is_returning = False
-        """Whether the replica was outside the ISR when it began to follow in this epoch."""
+        """Whether the replica was outside the ISR when it began to follow in this leader epoch."""
         self.failures = 0
         self.failing_since_s = 0.0
         self.ready_s = 0.0
         """The monotonic time until which the partition is not fetched, after a failure or because of a throttle."""
         self.is_disk_full = False
-        """Whether there was no space for the last records."""
+        """Whether the last fetched records could not be appended because the disk was full."""
         self.offset = 0
         self.last_fetched_epoch = NO_EPOCH
         log = replica.log
@@ -349,7 +352,9 @@ class FetchState:
 
     @property
     def is_lagging(self) -> bool:
-        """Whether the replica is not in sync, as far as is known here."""
+        """Whether the replica was behind the leader's high watermark after the last fetch response. Also True before
+        the first response.
+        """
         return self.lag is None or self.lag > 0
 
     @property
@@ -393,7 +398,9 @@ class FetcherStateMachine:
         self._states: dict[FetchKey, FetchState] = {}
         """The state of each partition, in fetch order. A partition that returns records moves to the end."""
         self._changed: dict[FetchKey, None] = {}
-        """Partitions that the next request must list."""
+        """The partitions that the next fetch request must list, because they are new or their fetch parameters have
+        changed.
+        """
         self._pausing: dict[FetchKey, None] = {}
         self._unsynced: dict[FetchKey, None] = {}
         self._needing_recovery: dict[FetchKey, None] = {}
@@ -404,8 +411,8 @@ class FetcherStateMachine:
         """The partitions that may have missed a high watermark update. Each is removed from the fetch session for one
         request, and then added again.
 
-        That makes the leader send the high watermark again. Otherwise the leader would send it only after its next
-        change.
+        That makes the leader send the high watermark again. Otherwise the leader would wait until the high watermark
+        next changes.
         """
         self.session = FollowerSession()
 
@@ -445,7 +452,9 @@ class FetcherStateMachine:
         return known is not None and known.replica is replica and known.leader_epoch == leader_epoch
 
     def adopt(self, state: FetchState) -> None:
-        """Adds a partition with the given fetch state, which is either new or comes from another state machine."""
+        """Adds a partition with the given fetch state. The state is either new, or comes from the state machine of the
+        partition's previous fetcher.
+        """
         key = state.key
         self.remove(key)
         self._states[key] = state
@@ -460,10 +469,10 @@ class FetcherStateMachine:
         self._touch(state)
 
     def misplaced(self) -> list[FetchState]:
-        """Returns the partitions that are on the wrong connection. Replicas that are catching up use a separate
-        connection from those that are in sync.
+        """Returns the partitions that must move to the other connection to their leader. There is one connection for
+        replicas that are catching up, and one for replicas that are in sync.
 
-        Move them only between two requests, or the leader could get an older offset after a newer one.
+        Move these partitions only between two requests, or the leader could get an older offset after a newer one.
         """
         return [
             state
@@ -492,8 +501,8 @@ class FetcherStateMachine:
         return self._states_in_phase(FetchPhase.OUT_OF_RANGE, now_s)
 
     def moved(self, now_s: float) -> list[FetchState]:
-        """Returns the partitions whose fetch offset the leader has moved to tiered storage, and which are due for a
-        lookup there.
+        """Returns the partitions that are due for a lookup in tiered storage, because the leader has the records at
+        their fetch offset only there.
         """
         return self._states_in_phase(FetchPhase.MOVED, now_s)
 
@@ -547,7 +556,9 @@ class FetcherStateMachine:
 
     @property
     def has_news(self) -> bool:
-        """Whether a partition that is not paused has a change to send to the leader."""
+        """Whether the next fetch has a change to tell the leader, such as a new partition or fetch offset. Paused
+        partitions do not count.
+        """
         return any(key in self._states and key not in self._pausing for key in self._changed)
 
     def next_due_s(self) -> float | None:
@@ -593,7 +604,9 @@ class FetcherStateMachine:
             self._changed[key] = None
 
     def _hold_back(self, now_s: float) -> None:
-        """Pauses throttled partitions until the quota allows more. They leave the session meanwhile."""
+        """Pauses the throttled partitions until the replication quota allows more bytes. Meanwhile, they are removed
+        from the fetch session.
+        """
         if self._throttle is None or not self._lagging:
             return
         wait_s = self._throttle.wait_s
@@ -644,8 +657,8 @@ class FetcherStateMachine:
         return not (self._changed or self._pausing or self._unsynced or self._needing_recovery or self._lagging)
 
     def in_sync(self, key: FetchKey, data: FetchResponse.PartitionData) -> FetchState | None:
-        """Returns the partition's state if the fast path can append `data`: the partition has no error, divergence or
-        lag. Otherwise returns None, and `judge` must handle the data.
+        """Returns the partition's state if the fast path can append `data`. That requires that the partition has no
+        error, divergence or lag. Otherwise returns None, and `judge` must handle the data.
         """
         state = self._states.get(key)
         if (
@@ -694,7 +707,7 @@ class FetcherStateMachine:
     # Results.
 
     def failed(self) -> None:
-        """Records that the request got no response."""
+        """Records that the fetch request got no response."""
         self.session.failed()
 
     def on_response(
@@ -749,7 +762,7 @@ class FetcherStateMachine:
 
     def appended(self, state: FetchState, high_watermark: int, now_s: float, *, is_cut_short: bool = False) -> None:
         """Records that a partition's fetched data is in its log. `is_cut_short` means that the response had records,
-        but none was usable yet.
+        but that none of them could be appended yet. The partition then backs off.
         """
         if not self.is_current(state):
             return
@@ -835,7 +848,7 @@ class FetcherStateMachine:
 
     def found_remote(self, state: FetchState, remote: RemotePrefix | None, now_s: float) -> None:
         """Applies the result of a remote storage lookup: the log will restart after the `remote` part. If `remote` is
-        None, the partition backs off and fetches again, which shows what has changed at the leader.
+        None, the partition backs off and then fetches again, to learn what has changed at the leader.
         """
         if not self.is_current(state) or state.phase is not FetchPhase.MOVED:
             return
@@ -866,7 +879,7 @@ class FetcherStateMachine:
     def disk_full(self, state: FetchState, now_s: float) -> None:
         """Pauses a partition whose records could not be written because the disk is full.
 
-        Its next fetch reports that to the leader.
+        The partition's next fetch tells the leader that the disk is full.
         """
         state.is_disk_full = True
         self.pause(state, now_s)
@@ -900,8 +913,9 @@ def _uses_remote_storage(config: LogConfig) -> bool:
 
 
 def _truncation_for(log: FollowerLog, epoch: int, end_offset: int) -> Truncation:
-    """Returns where a follower must truncate its log after the leader has reported a divergence. `epoch` is the
-    leader's last epoch at or below the requested one, and `end_offset` is where that epoch ends at the leader.
+    """Returns where a follower must truncate its log after the leader has reported a divergence. `epoch` is the newest
+    epoch in the leader's log that is not above the follower's last fetched epoch, and `end_offset` is where that epoch
+    ends at the leader.
     """
     if end_offset < 0:
         return Truncation(log.high_watermark)

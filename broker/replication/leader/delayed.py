@@ -1,10 +1,10 @@
-"""The purgatory: produce requests that wait for replicas or a sync, and fetches that wait for data. They are woken,
-never polled.
+"""The purgatory: produce requests that wait for replicas or a sync, and fetches that wait for data. These requests are
+woken by events, and never polled.
 
 A produce waits at each of its partitions for an offset: the high watermark (acks=all) or the synced offset. Requests
 arrive in offset order, so each partition keeps them in a queue, and completes those at the front when its offset
-advances. DeleteRecords waits the same way for the low watermark, except that a later request may wait for a lower
-offset. A fetch waits on all its partitions at once, and rechecks a partition when that partition gets new data.
+advances. DeleteRecords waits in the same way for the low watermark, but its requests need not arrive in offset order. A
+fetch waits on all its partitions at once, and rechecks a partition when that partition gets new data.
 
 On timeout, a produce gets REQUEST_TIMED_OUT for its remaining partitions, and a fetch returns the available data.
 Counterpart: DelayedProduce, DelayedDeleteRecords, DelayedFetch, DelayedOperationPurgatory.
@@ -63,8 +63,8 @@ class OffsetWait:
             queue.drop_finished()
 
     def _on_finished(self) -> None:
-        """Called when the last partition has its result. The call is synchronous, in the middle of that partition's
-        state change.
+        """Called when the last of the request's partitions has its result. The call is synchronous, so it runs in the
+        middle of that partition's state change.
         """
         raise NotImplementedError
 
@@ -95,7 +95,9 @@ class OffsetWaiter(msgspec.Struct, eq=False):
 
 
 _NO_WAITERS: Final[deque[OffsetWaiter]] = deque()
-"""A shared queue that always stays empty. Most partitions never have waiters, and a deque takes half a kilobyte."""
+"""A queue that always stays empty, shared by all partitions without waiting requests. Most partitions never have any,
+and a deque takes half a kilobyte.
+"""
 
 
 class OffsetQueue:
@@ -142,7 +144,7 @@ class WatchedReplica(Protocol):
 
 class DelayedFetch(Deferred[Any]):
     """A fetch that waits for data. The wait ends when its partitions together have `min_bytes` to read, on timeout, or
-    when the state of one of them changes. The purgatory then completes the fetch, exactly once.
+    when the state of one of the partitions changes. The purgatory then completes the fetch, exactly once.
     """
 
     __slots__ = ("_deadlines", "_probe", "_purgatory", "_read", "is_waiting", "missing_bytes", "watched")
@@ -185,8 +187,8 @@ class DelayedFetch(Deferred[Any]):
             self.expire()
 
     def expire(self) -> None:
-        """Ends the wait. The response is built only after the current event loop callback, because that callback may
-        append to more partitions.
+        """Ends the fetch's wait. The response is built only after the current event loop callback has returned, because
+        that callback may still append to more partitions.
         """
         if self.is_waiting:
             self.is_waiting = False
@@ -239,7 +241,7 @@ class FetchPurgatory:
         self._is_scheduled = False
 
     def recheck_soon(self, replica: WatchedReplica) -> None:
-        """Signals that the replica may have new data."""
+        """Schedules a check of the fetches that wait on the replica, because the replica may have new data."""
         self._to_recheck[replica] = None
         if not self._is_scheduled:
             self._schedule()

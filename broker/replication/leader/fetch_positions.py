@@ -2,8 +2,7 @@
 and the general path.
 
 The offsets of an in-sync follower are recorded, and partitions with nothing to read become idle (`session_state.py`).
-This module returns no errors. It leaves all other partitions to `fetch_reader.py`, which reads them or reports their
-errors.
+This module returns no errors. Partitions that have records to read or an error are left to `fetch_reader.py`.
 """
 
 from __future__ import annotations
@@ -27,8 +26,8 @@ def take_positions(
 ) -> bool:
     """Records followers' fetch offsets, and marks the partitions that have nothing to read as idle.
 
-    `partitions` are the session's active partitions that the sender may read. Returns False if any of them needs the
-    general path.
+    `partitions` are the session's active partitions (those that are not idle), limited to the ones that the client is
+    authorized to read. Returns False if any of them needs the general path.
     """
     follower_id, is_committed = params.replica_id, params.is_read_committed
     if follower_id >= 0 and host.is_stale(params):
@@ -71,8 +70,9 @@ def take_positions(
 
 
 def _keeps_consumer(host: FetchHost, replica: Replica, params: FetchParams, offset: int) -> bool:
-    """Whether this broker will keep serving the consumer until the replica's state changes. False if it might redirect
-    the consumer to another replica before then."""
+    """Whether this broker will keep serving the consumer until the replica's state changes. False if the broker might
+    redirect the consumer to another replica even without such a change.
+    """
     state = replica.state
     if not state.is_leader:
         return state.is_follower_in_isr and not params.leader_only

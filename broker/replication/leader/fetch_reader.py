@@ -3,9 +3,9 @@
 Partitions are read in order until the response is full. The first one with data returns at least one batch regardless
 of the limits (KIP-74), so a client always makes progress. Consumers read up to the high watermark or, with
 read_committed, up to the last stable offset, and get the aborted transactions below it. Followers read to the log end
-offset, and their fetch offset acknowledges everything before it. A follower's partitions outside the ISR get at most
-half of a response, or one partition's limit if that leaves room, so that their backlog does not displace the records
-that producers wait for.
+offset, and their fetch offset acknowledges everything before it. The partitions in which a follower is outside the ISR
+get at most half of a response, or one partition's limit if that leaves room. Their backlog therefore does not displace
+the records that producers wait for.
 
 A fetch with a last fetched epoch learns where the logs diverged (KIP-595), and a client learns whether its leader epoch
 is too old or too new (KIP-320). Only indexes are read here; responses hold file ranges. If an index is not in memory, a
@@ -53,8 +53,9 @@ COPIED_BYTES_MAX: Final = 16 * 1024
 LOOKUPS_MAX: Final = 256
 """The most index lookups on disk that one fetch performs.
 
-Each lookup opens a segment file, and the number of open files is limited. With more lookups, the first files could be
-closed again before the fetch reads them. The data of more partitions would probably not fit in the response anyway.
+Each lookup opens a segment file, and the number of open files is limited. With more lookups, the files opened first
+could be closed again before the fetch reads them. Also, the data of more partitions would probably not fit in the
+response anyway.
 """
 
 # Shared by all responses that do not set them; nothing ever changes these.
@@ -138,25 +139,30 @@ class FetchResult:
         self.remaining_bytes = remaining_bytes
         """The number of bytes that may still be added to the fetch response."""
         self.backlog_bytes = remaining_bytes // 2
-        """How many more bytes the response may have for partitions whose follower is outside the ISR. These partitions
-        start with half of the response's size limit."""
+        """How many more bytes the response may have for the partitions in which the fetching follower is outside the
+        ISR. The initial value is half of the response's size limit.
+        """
         self.responses: PartitionResponses = []
         self.size = 0
         self.has_records = False
-        """Whether the response is known to contain a whole, non-empty batch. This is tracked only when
-        `_fit_to_records` reduces a response for a slow link.
+        """Whether the response is known to contain a whole, non-empty batch. This is tracked only by `_fit_to_records`,
+        for a response that the broker has made smaller because the consumer's network link is slow.
         """
         self.is_urgent = False
         """Whether the fetch must be answered without waiting. That is so if a partition has an error, a diverging
         epoch, a preferred read replica, or records from remote storage.
         """
         self.remote_wait_ms = 0
-        """How long the fetch may wait for remote reads in progress, even if its own timeout is shorter."""
+        """How long the fetch may wait for running reads from remote storage, even if the fetch's own timeout is
+        shorter.
+        """
         self.cold: list[DiskLookup] = []
         self.failures: list[tuple[Replica, StorageError]] = []
         """The storage errors that occurred while reading on an executor. The event loop reports them afterwards."""
         self.requested: dict[Replica, FetchPartition] = {}
-        """The replicas at which the fetch can wait for more data, with the request for each."""
+        """The replicas at which the fetch can wait for more data, each with its partition's entry in the fetch
+        request.
+        """
         self.available: dict[Replica, int] = {}
         """The number of bytes that were read from each replica in `requested`."""
 
@@ -240,7 +246,7 @@ def read_all(
 
 
 def is_at_leaders_end(replica: Replica, requested: FetchPartition) -> bool:
-    """Whether the fetch is at the leader's log end offset, and there is no new high watermark to send.
+    """Whether the fetch offset is at the leader's log end offset, and there is no new high watermark to send.
 
     This is a cheap way to tell that reading the partition again would return nothing new.
     """
@@ -311,7 +317,9 @@ _REFUSED_UNREAD: Final = frozenset(
         ErrorCode.TOPIC_AUTHORIZATION_FAILED,
     }
 )
-"""The errors for which Kafka sends an empty list of aborted transactions. For read errors it sends null."""
+"""The partition errors for which Kafka's fetch response has an empty list of aborted transactions. For errors that
+occur while reading the log, Kafka sends null instead.
+"""
 
 
 def error_partition_data(requested: FetchPartition, code: ErrorCode) -> PartitionData:
@@ -435,7 +443,7 @@ def _fit_to_records(
     wait: bool,
 ) -> int:
     """Adjusts a partition's byte limit, `max_bytes`, in a response that the broker has made smaller for a slow link.
-    Returns a limit with which the partition gets at least one whole batch with records, or 0.
+    Returns either 0, or a limit with which the partition gets at least one whole batch that has records.
 
     Compaction leaves empty batches, and some clients, such as KafkaJS, advance their position only when they get
     records. Given only an empty batch and part of the next, such a client would fetch the same bytes forever.
@@ -466,8 +474,8 @@ def _read_remote(
     result: FetchResult,
     is_on_executor: bool,
 ) -> tuple[PartitionData, int]:
-    """Returns the response and size for a partition whose records are in remote storage. While the remote read is in
-    progress, the response has no records.
+    """Returns the partition response and its size in bytes, for a partition whose records are in remote storage. While
+    the remote read is in progress, the response has no records.
     """
     log, tier, offset = replica.log, manager.remote_tier, requested.fetch_offset
     found = None
@@ -541,8 +549,8 @@ def _missing_end(log: Log, end_offset: int) -> bytes:
     """Returns an empty batch that stands in for the log's last batches, if compaction has removed those.
 
     The empty batch lets a reader advance to `end_offset`. Without it, followers would not catch up and consumers would
-    not reach the end until another record is appended. Apache Kafka's cleaner leaves such a batch in the log, but older
-    releases did not.
+    not reach the end until another record is appended. Apache Kafka's cleaner leaves an empty batch in the log for this
+    purpose, but older releases did not.
     """
     last_offset = end_offset - 1
     epoch = log.leader_epochs.epoch_for_offset(last_offset)
@@ -556,7 +564,9 @@ def _missing_end(log: Log, end_offset: int) -> bytes:
 
 
 def _divergence(replica: Replica, requested: FetchPartition) -> FetchResponse.EpochEndOffset | None:
-    """Returns where the fetcher's log diverges from this one, if that is before its fetch offset."""
+    """Returns the epoch and offset at which the log of the fetching follower or consumer diverges from this replica's
+    log. Returns None if the logs agree up to the fetch offset.
+    """
     end = replica.end_offset_for_epoch(requested.last_fetched_epoch)
     if end.offset < 0 or end.epoch < 0:
         raise ApiError(ErrorCode.OFFSET_OUT_OF_RANGE, f"nothing is known of epoch {requested.last_fetched_epoch}")

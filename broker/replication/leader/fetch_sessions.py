@@ -1,10 +1,10 @@
 """Fetch sessions (KIP-227): the broker remembers a client's partitions, so that requests and responses carry only
 changes.
 
-A request with epoch 0 is full and asks for a session; one with -1 is full and closes its session. Any other is
-incremental, and lists changed and forgotten partitions. An incremental response omits unchanged partitions. A partition
-that returned records moves to the end, which keeps fetching fair when a response fits only a few. A fetch
-reads only the partitions that are not idle (`session_state.py`).
+A request with epoch 0 is full and asks for a session; one with epoch -1 is full and closes its session. Any other
+request is incremental, and lists changed and forgotten partitions. An incremental response omits unchanged partitions.
+A partition that returned records moves to the end of the read order. That keeps fetching fair when only a few
+partitions fit in a response. A fetch reads only the partitions that are not idle (`session_state.py`).
 
 The session cache is bounded. When it is full, a new session may evict a stale session, or a smaller session that is old
 enough. A follower's session may also evict a consumer's. If no session can be evicted, the client is served without a
@@ -34,8 +34,8 @@ EVICTION_S: Final = 120.0
 may always be evicted. A session that is older than this may be evicted in favor of a larger one.
 """
 REFUSAL_S: Final = 1.0
-"""How long a full session cache refuses consumers without searching again for a session to evict. This is needed
-because a consumer without a session asks for one in every fetch.
+"""How long a full session cache refuses new fetch sessions for consumers without searching again for a session to
+evict. Otherwise there would be many searches, because a consumer without a session asks for one in every fetch.
 """
 EPOCH_MAX: Final = 2**31 - 1
 TOPIC_ID_VERSION: Final = 13
@@ -48,8 +48,9 @@ def next_epoch(epoch: int) -> int:
 
 
 class FetchContext:
-    """Decides which partitions a request reads and which are in its response. The base class is for sessionless
-    requests."""
+    """Decides which partitions a fetch request reads, and which partitions are in its response. This base class handles
+    requests without a fetch session.
+    """
 
     __slots__ = ("_partitions", "error", "session")
 
@@ -69,7 +70,7 @@ class FetchContext:
         return self.session is not None and bool(self.session.idle)
 
     def begin_read(self) -> list[FetchPartition]:
-        """Returns the partitions to read now, in order."""
+        """Returns the partitions that the fetch must read now, in the order in which to read them."""
         return self._partitions
 
     def finish(self, responses: PartitionResponses) -> tuple[ErrorCode, int, PartitionResponses]:
@@ -82,8 +83,8 @@ class FetchContext:
         return responses
 
     def throttled(self) -> tuple[ErrorCode, int, PartitionResponses]:
-        """Returns the error, session id and empty partition list for a throttled client, which will repeat its
-        request.
+        """Returns the response's error code, session id and (empty) partition list for a throttled client. The client
+        will repeat its request.
         """
         return self.error, NO_SESSION, []
 
@@ -248,15 +249,15 @@ class FetchSessions:
     def refuses(self, size: int) -> bool:
         """Whether a new session with `size` partitions can be refused without searching for a session to evict.
 
-        That is the case if the cache is full, and such a search has recently failed for a session of at least this
+        That is the case if the session cache is full, and the search has recently failed for a session of at least this
         size.
         """
         is_full = len(self._sessions) >= self._slots_max
         return is_full and size <= self._refused_size and self._clock.monotonic() < self._refused_until_s
 
     def create(self, partitions: Partitions, *, is_privileged: bool, uses_topic_ids: bool) -> int:
-        """Creates a fetch session for partitions that the client has just received in full. Returns the session id, or
-        NO_SESSION if the cache is full.
+        """Creates a fetch session after a full fetch, with the partitions that were in its response. Returns the
+        session id, or NO_SESSION if the session cache is full.
         """
         now_s = self._clock.monotonic()
         if not is_privileged and self.refuses(len(partitions)):

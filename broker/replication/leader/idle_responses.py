@@ -1,10 +1,11 @@
 """Caches the responses for the idle partitions of a consumer without a fetch session, such as librdkafka, Sarama or
 KafkaJS.
 
-Such a consumer lists all its partitions in every request, and most entries are the same as in its previous request. So
-its connection keeps the response for each partition that had nothing to read. As in a session (`session_state.py`), the
-partition is registered at its replica, which wakes it on any change. A woken partition joins the fetch that is waiting,
-before the replica notifies its waiting fetches, so no wake-up is missed.
+A consumer without a session lists all its partitions in every request, and most entries are the same as in its previous
+request. So its connection keeps the response for each partition that had nothing to read. As in a session
+(`session_state.py`), the idle partition is registered with its replica, which wakes the partition on any change. A
+woken partition is first added to the waiting fetch, and only then does the replica notify its waiting fetches. So no
+wake-up is missed.
 """
 
 from __future__ import annotations
@@ -27,9 +28,8 @@ class IdleResponses:
         self.is_committed = is_committed
         self.responses: dict[Asked, Fetched] = {}
         self.topics: Counter[str] = Counter()
-        """The number of idle partitions by topic.
-
-        Each request must still pass authorization for these topics, although their partitions are not read.
+        """The number of partitions in each topic that the consumer's fetches skip because they have nothing new to
+        read. Each request must still be authorized for these topics.
         """
         self.waiting: DelayedFetch | None = None
         self.reads = 0

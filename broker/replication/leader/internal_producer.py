@@ -1,4 +1,6 @@
-"""Produces the broker's own records with acks=all: directly if the partition's leader is here, else by request."""
+"""Produces the broker's own records with acks=all. It appends them directly if this broker leads the partition, and
+otherwise sends a Produce request to the leader.
+"""
 
 from __future__ import annotations
 
@@ -23,8 +25,8 @@ class InternalProducer:
         self._connections = connections
 
     async def produce(self, topic: str, topic_id: Uuid, partition: int, leader_id: int, batch: bytes) -> int:
-        """Produces the batch with acks=all, and returns its first offset. After ApiError, OSError or StorageError, the
-        batch may still be in the log.
+        """Produces the batch with acks=all, and returns its first offset. If this raises ApiError, OSError or
+        StorageError, the batch may have been written anyway.
         """
         replica = self._replicas.find_by_id(topic_id, partition)
         if replica is not None and replica.state.is_leader:

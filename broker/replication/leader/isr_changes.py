@@ -31,7 +31,9 @@ RETRY_S: Final = 0.05
 RETRY_MAX_S: Final = 1.0
 UNKNOWN_EPOCH: Final = -1
 SENT_AT_ONCE: Final = 50
-"""The most proposals per request, since its response is applied in one loop iteration."""
+"""The most ISR proposals in one AlterPartition request. The limit exists because the response is applied in a single
+event loop iteration.
+"""
 
 TAKEN_BACK: Final = frozenset({ErrorCode.OPERATION_NOT_ATTEMPTED, ErrorCode.INELIGIBLE_REPLICA})
 OVERTAKEN: Final = frozenset(
@@ -76,7 +78,7 @@ class IsrChanges:
         self._retry = RetryBackoff(logger, "a change of in-sync replicas", first_s=RETRY_S, longest_s=RETRY_MAX_S)
 
     def propose(self, replica: Replica, isr: tuple[int, ...]) -> None:
-        """Proposes another ISR to the controller. There must be no other proposal for the partition."""
+        """Proposes a new ISR to the controller. No other proposal may be pending for the partition."""
         state = replica.state
         state.propose_isr(isr)
         proposal = _Proposal(replica, isr, state.leader_epoch, state.partition_epoch)
@@ -108,7 +110,9 @@ class IsrChanges:
             self._task = None
 
     async def _send(self, batch: dict[tuple[Uuid, int], _Proposal]) -> str | None:
-        """Sends the proposals. Returns why some of them have to be sent again, or None."""
+        """Sends the ISR proposals to the controller. If any of them must be sent again, returns a description of the
+        reason. Otherwise returns None.
+        """
         try:
             response = await self._controller.send(self._request(batch))
         except ApiError as error:

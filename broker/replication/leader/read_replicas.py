@@ -1,7 +1,7 @@
 """Fetch from follower: selects a preferred read replica in the consumer's rack, if there is one (KIP-392).
 
-The leader decides, and only if replica.selector.class says so. Counterpart: ReplicaManager.findPreferredReadReplica,
-RackAwareReplicaSelector.
+The leader makes the choice. It does so only if replica.selector.class enables this feature. Counterpart:
+ReplicaManager.findPreferredReadReplica, RackAwareReplicaSelector.
 """
 
 from __future__ import annotations
@@ -19,9 +19,11 @@ RackOf = Callable[[int], str | None]
 
 
 def preferred_replica(partition: Partition, rack: str, fetch_offset: int, rack_of: RackOf) -> int | None:
-    """Returns the follower in `rack` that the consumer should read from, or None to keep it on the leader. Only in-sync
-    followers that have the offset qualify, since a lagging one would hold the consumer back. The follower with the
-    highest log end offset wins.
+    """Returns the follower in `rack` that the consumer should read from, or None if the consumer should stay with the
+    leader.
+
+    Only in-sync followers that have `fetch_offset` qualify, since a lagging follower would delay the consumer. The
+    follower with the highest log end offset wins.
     """
     if rack_of(partition.local_id) == rack:
         return None

@@ -7,9 +7,9 @@ librdkafka:
 - If the log knows the producer, the next batch is out of order. The producer then bumps its epoch for all partitions
   and resends all unacknowledged batches. After a leader change some of them are already written and can no longer be
   recognized, so they are duplicated.
-- If the log does not know the producer yet, as on a new topic whose leader has not learned that it leads, any first
-  sequence is valid, because retention may have removed earlier ones. The next batch is written, and the producer takes
-  that as proof for the one before, which is lost but reported as written.
+- If the log does not know the producer yet, any first sequence is valid, because retention may have removed earlier
+  ones. This happens on a new topic whose leader had not yet learned that it leads. The next batch is written, and the
+  producer concludes that the rejected batch was written too. That batch is lost, but reported as written.
 
 This module rejects the later batches with the same error, until the first rejected batch is resent.
 
@@ -48,18 +48,20 @@ PASSING: Final = frozenset(
 REMEMBERED_S: Final = 60.0
 """How long a rejected batch is remembered.
 
-By then a client has abandoned a silent connection and its in-flight requests. If a producer never resends the batch,
-its later batches reach the log's normal sequence check after this time.
+Within this time, a client gives up on a connection that does not respond, and on the requests in flight there. If the
+producer never resends the batch, its later batches are no longer blocked after this time, and get the log's normal
+sequence check.
 """
 BEGINNINGS: Final = 3
-"""How many times in a row a producer must restart its retries at the same batch before the broker assumes that the
-producer has dropped all earlier batches.
+"""If a producer restarts its retries at the same batch this many times in a row, the broker assumes that the producer
+has dropped all earlier batches.
 
 A single restart proves nothing, because a late request from a broken connection looks the same.
 """
 AWAITS_SPLIT: Final = ErrorCode.NOT_ENOUGH_REPLICAS
-"""The error for batches that arrive while a producer may still be splitting its oversized first batch. This code is
-used because every client retries after it, and knows that nothing was written.
+"""The error for a producer's later batches after its first batch was rejected as too large, while the producer may
+still be splitting that batch. This error code is used because every client retries on it, and knows from it that
+nothing was written.
 """
 REFUSALS_MAX: Final = 10_000
 
@@ -68,7 +70,7 @@ _Key = tuple[str | Uuid, int, int, int]
 
 
 class _Rejection:
-    """The rejected sequences of a producer in a partition, from `first` to `last`."""
+    """The range of sequence numbers, from `first` to `last`, of a producer's rejected batches in one partition."""
 
     __slots__ = ("_beginning", "_beginnings", "_latest", "code", "first", "last", "until_s")
 
@@ -95,8 +97,8 @@ class _Rejection:
     def came(self, sequence: int) -> None:
         """Records that another batch of the producer was rejected. `sequence` is its first sequence.
 
-        A producer restarts its retries at the oldest batch that it still has. So if it restarts at this batch
-        `BEGINNINGS` times, it has dropped the earlier ones, and `first` is set to `sequence`.
+        A producer restarts its retries at the oldest batch that it still has. So if the producer restarts at this batch
+        `BEGINNINGS` times, it has dropped the earlier batches. `first` is then set to `sequence`.
         """
         if not _is_behind(sequence, self._latest):
             self._beginnings = self._beginnings + 1 if sequence == self._beginning else 1
@@ -109,7 +111,7 @@ class _Rejection:
 
 
 class _OversizedBatch(_Rejection):
-    """A batch that was too large, which its producer either splits or drops."""
+    """A batch that was rejected as too large. Its producer either splits it and resends the parts, or drops it."""
 
     __slots__ = ("_held",)
 
@@ -135,8 +137,8 @@ class RejectedBatches:
     def __init__(self, monotonic: Callable[[], float]) -> None:
         self._monotonic = monotonic
         self.refusals: dict[_Key, _Rejection] = {}
-        """The recent rejections by producer and partition, least recently updated first. While this is empty, appends
-        need no check.
+        """The recent rejections by producer and partition, least recently updated first. While this is empty, an append
+        cannot overtake a rejected batch, and need not be checked for that.
         """
 
     def check_first(self, replica: LeaderReplica, batch: RecordBatch) -> None:
@@ -215,8 +217,8 @@ class RejectedBatches:
             del self.refusals[next(iter(self.refusals))]
 
     def _pending_rejection(self, replica: LeaderReplica, batch: RecordBatch) -> _Rejection | None:
-        """Returns the remembered rejection of this producer's earlier batches, or None if there is none or the log has
-        received those batches since.
+        """Returns the remembered rejection of this producer's earlier batches. Returns None if there is no such
+        rejection, or if the log has received the rejected batches since.
         """
         topic, partition = replica.topic_partition
         expected = _next_sequence(replica, batch)

@@ -1,5 +1,5 @@
-"""The state of one fetch session's partitions. It makes the cost of a fetch depend on the number of changed partitions,
-not on the size of the session.
+"""The state of one fetch session's partitions. With this state, the cost of a fetch depends on the number of changed
+partitions, not on the size of the session.
 
 A partition is *active* or *idle*. Fetches read the active ones. A partition becomes idle at the start of a request if
 the client has already read everything available (`fetch_positions.py`). It is then registered with its replica, which
@@ -8,8 +8,9 @@ makes it active again on any change.
 The exception is a new high watermark that makes no more records readable, as a follower sees after each write. The
 partition then stays idle and is marked *unsent*, and the next response carries the new high watermark.
 
-Fetches do not update the counters and follower state of idle partitions. `note_fetches` does that when they wake or the
-state is needed. Kafka has no counterpart: it reads all partitions of the session on every fetch.
+Fetches do not update the counters and follower state of idle partitions. `note_fetches` does that later, when a
+partition becomes active again or its follower state is needed. Kafka has no counterpart: it reads all partitions of the
+session on every fetch.
 """
 
 from __future__ import annotations
@@ -34,11 +35,12 @@ PartitionKey = tuple[Uuid | str, int]
 
 
 NameOf = Callable[[Uuid], str | None]
-"""Gives the name that the metadata knows for a topic id now."""
+"""A function that returns the name of a topic id according to the current metadata, or None if the id is unknown."""
 
 
 class FetchPartition:
-    """One partition of a fetch request: what the client asked for and, in a session, the values last sent to it.
+    """One partition of a fetch request: what the client asked for and, in a fetch session, the offsets that were last
+    sent to the client.
 
     `topic` is None while the topic id cannot be resolved to a name.
     """
@@ -79,7 +81,9 @@ class FetchPartition:
         self.last_fetched_epoch = request.last_fetched_epoch
 
     def has_changed(self, partition_response: FetchResponse.PartitionData) -> bool:
-        """Whether an incremental response must carry `partition_response`."""
+        """Whether an incremental fetch response must include `partition_response`, because it has something new for the
+        client, such as records, an error or a new high watermark.
+        """
         return (
             bool(partition_response.records)
             or self.high_watermark != partition_response.high_watermark
@@ -90,7 +94,7 @@ class FetchPartition:
         )
 
     def record_sent(self, partition_response: FetchResponse.PartitionData) -> None:
-        """Records the values last sent to the client."""
+        """Records the offsets in `partition_response` as the last ones that were sent to the client."""
         # A follower ignores the high watermark in an error or a divergence, so the next response repeats it.
         is_taken = not partition_response.error_code and partition_response.diverging_epoch.epoch < 0
         self.high_watermark = partition_response.high_watermark if is_taken else -1
@@ -129,8 +133,9 @@ class FetchSession:
         self.unsent: Partitions = {}
         """The idle partitions whose new high watermark has not been sent to the client yet."""
         self.reader: object = None
-        """The client's identity and fetch parameters in the last request. If the next request has different ones, the
-        session reads all its partitions again, including the idle ones."""
+        """The client's identity and fetch parameters in the last request. If they differ in the next request, the
+        session reads all its partitions again, including the idle ones.
+        """
         self.waiting: DelayedFetch | None = None
         """The fetch that waits for partitions of this session."""
         self.reads = 0
@@ -145,7 +150,9 @@ class FetchSession:
         """The session epoch that the client's next request must have."""
 
     def update(self, request: FetchRequest, name_of: NameOf) -> bool:
-        """Applies an incremental request. Returns False if it changes nothing."""
+        """Applies an incremental fetch request to the session's partitions. Returns False if the request changes
+        nothing.
+        """
         partitions, uses_topic_ids, is_changed = self.partitions, self.uses_topic_ids, False
         for topic in request.topics:
             name: Uuid | str = topic.topic_id if uses_topic_ids else topic.topic
@@ -172,7 +179,7 @@ class FetchSession:
         return is_changed
 
     def resolve_names(self, name_of: NameOf) -> None:
-        """Looks up the topic ids that were unknown so far."""
+        """Looks up the topic names of the session's partitions whose topic ids were unknown so far."""
         for partition in self.active.values():
             if partition.topic is None:
                 partition.topic = name_of(partition.topic_id)
@@ -197,20 +204,24 @@ class FetchSession:
             each.wake()
 
     def to_read(self) -> list[FetchPartition]:
-        """Returns the partitions that may have something for the response, in order."""
+        """Returns the session's partitions that may have something new for the client, in the order in which to read
+        them.
+        """
         if len(self.active) == 1 and not self.unsent:
             return [*self.active.values()]
         return sorted((self.active | self.unsent).values(), key=_RANK)
 
     def count_read(self) -> None:
-        """Counts one more fetch of this session. The count is used for the fetch metrics of the idle partitions, which
-        the fetch skips."""
+        """Counts one more fetch of this session. Fetches skip idle partitions, so the fetch metrics of those partitions
+        are updated later from this count.
+        """
         self.reads += 1
         for key in self.unsent:
             self.idle[key].counted_reads += 1
 
     def drop_sent(self) -> None:
-        """Removes from `unsent` the partitions whose current high watermark was in the response.
+        """Call this after a fetch response was built. Removes each partition from `unsent` if the response had its
+        current high watermark.
 
         A partition stays if its high watermark has advanced again since the response was built.
         """
