@@ -19,14 +19,14 @@ class CheckedBatches(NamedTuple):
     """The concatenated batches of the offset range that passed the check."""
     gaps: list[Gap]
     has_all_records: bool
-    """Whether there is a record for every offset outside of the gaps."""
+    """Whether every offset in the range has a record, apart from the offsets of damaged batches (the gaps)."""
 
 
 def check_batches(parts: Iterable[Buffer], start_offset: int, end_offset: int) -> CheckedBatches:
-    """Returns the intact batches between two offsets, and the offset ranges that are missing because batches are
-    damaged.
+    """Returns the intact batches between two offsets, together with the offset ranges that are missing because their
+    batches are damaged.
 
-    Each part must begin with a batch. Batches outside the offsets are left out.
+    Each buffer in `parts` must begin with a batch. Batches outside the offsets are left out.
     """
     kept: list[Buffer] = []
     gaps: list[Gap] = []

@@ -1,4 +1,4 @@
-"""Sends the backup's calls to brokers, this one included."""
+"""Sends the backup's internal calls (messages.py) to other brokers, or to this broker itself."""
 
 from __future__ import annotations
 
@@ -75,8 +75,8 @@ class Brokers:
 
 
 async def gather(work: Mapping[int, Awaitable[T]]) -> dict[int, T]:
-    """Awaits one task per broker, and returns the results by broker id. If any fail, it waits for all and then raises
-    the first error.
+    """Awaits one task per broker, and returns the results by broker id. If a task fails, this still waits for all the
+    others, and then raises the first error.
     """
     results = await asyncio.gather(*work.values(), return_exceptions=True)
     by_broker = {}

@@ -44,11 +44,12 @@ from storage.remote.segment_metadata import RemoteSegment, decode_event
 
 READ_OBJECTS: Final = 64
 READ_SEGMENTS: Final = 16
-"""The maximum number of remote segments that one check reads from. For all other segments, it only checks that they
-exist."""
+"""The maximum number of remote segments that one check of the backup reads data from. For all other remote segments,
+the check only confirms that they exist.
+"""
 LOG_BYTES_PER_INDEX_BYTE: Final = 200
-"""The ratio used to estimate the size of a remote segment's indexes, which a check reads. By default, indexes take at
-most 20 bytes per 4 KiB of records.
+"""The assumed ratio of a segment's size to the size of its indexes. It is used to estimate how much a backup check
+downloads when it reads a remote segment's indexes. By default, indexes take at most 20 bytes per 4 KiB of records.
 """
 REPORTED_SEGMENTS: Final = 1000
 
@@ -64,8 +65,8 @@ class Findings:
     oldest: PointHeader | None = None
     """The oldest backup point that can still be restored. Set only if older points have disappeared from the store."""
     unread_objects: set[str] = field(default_factory=set)
-    """The keys of the backup objects that are still to be read back. Each check reads some objects and removes their
-    keys. When the set is empty, it is refilled with all keys.
+    """The keys of the backup objects that the periodic checks have yet to read back from the store. Each check reads
+    some objects and removes their keys. When the set is empty, it is refilled with all keys.
     """
     data_usage: ReadUsage = field(default_factory=ReadUsage)
     index_usage: ReadUsage = field(default_factory=ReadUsage)
@@ -73,7 +74,9 @@ class Findings:
     """The keys of the backup objects that contain damaged data. If a check ends before it has read any data, this is
     the list from the previous check."""
     tiered_logs: bytes = b""
-    """The pickled input for `check_remote_segments`. The I/O process pickles it, to spare the node's event loop."""
+    """The pickled input for `check_remote_segments`. The I/O process does the pickling, so that it takes no time on the
+    node's event loop.
+    """
 
     def note(self, problem: object) -> None:
         self.problem = self.problem or str(problem)
@@ -95,7 +98,9 @@ class CheckPoint:
     unread_objects: set[str]
     damaged_objects: tuple[str, ...]
     seed: float | None
-    """The random seed for sampling objects to read back. With None, only objects known to be damaged are read."""
+    """The random seed for choosing the backup objects that the check reads back. If it is None, the check reads only
+    the objects that are known to be damaged.
+    """
     budget_bytes: int
 
     def run(self, store: ObjectStore, files: Sequence[File]) -> Findings:
@@ -156,7 +161,9 @@ class CheckPoint:
 
 
 def _read(store: ObjectStore, ranges: Iterable[Range], found: Findings) -> Iterator[tuple[Range, memoryview]]:
-    """Reads ranges from the store and yields each intact one with its bytes. Damaged ranges are added to `found`."""
+    """Reads backed-up offset ranges from the object store, and yields each intact range with its bytes. Damaged ranges
+    are added to `found`.
+    """
     ordered = sorted(ranges, key=attrgetter("key", "position"))
     for (key, _), group in groupby(ordered, lambda each: (each.key, each.position // RANGE_BYTES_MAX)):
         near = list(group)

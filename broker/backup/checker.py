@@ -2,7 +2,7 @@
 
 A check (check_jobs.py) runs concurrently with the writing of points, and does not delay them. Nothing is repaired in
 place: damaged data is uploaded again, and a new full point refers to the new copies. Damage counts as repaired only
-once a later check has read the affected objects successfully, or they are no longer needed.
+once a later check has read the affected objects successfully, or once the backup no longer needs those objects.
 
 Checks run at startup, at least every hour, at least four times per retention window, and when the tiered store changes.
 The backup's state becomes `failing` if the store refuses a check, if three checks in a row fail, or if a check takes
@@ -115,8 +115,8 @@ class Checker:
         return found, CheckResult(found.problem, "", found.damaged_objects, segments)
 
     async def finish(self, timeout_s: float) -> None:
-        """Waits up to `timeout_s` for the running check, and applies its result. Must not be called while a backup
-        point is being made.
+        """Waits up to `timeout_s` for the running check of the backup, and applies its result. Must not be called while
+        a backup point is being made.
         """
         if self._running is None:
             return
@@ -149,7 +149,7 @@ class Checker:
                 self.proven, self.proven_point = begun, header.number
 
     async def check_final_point(self, header: PointHeader) -> None:
-        """Checks the point written at shutdown. Raises StoreError.
+        """Checks that the backup point written at shutdown can be restored. Raises StoreError.
 
         To keep the shutdown short, this normally reads back only the data objects that are known to be damaged. It
         samples other objects only if the previous check failed.
@@ -178,8 +178,8 @@ class Checker:
         self.drop_proof()
 
     def drop_proof(self) -> None:
-        """Marks the backup as unchecked, and makes a new check due. A running check is cancelled, because it reads an
-        outdated point.
+        """Marks the backup as unchecked, and makes a new check due. A running check is cancelled, because the backup
+        point that it is reading is outdated.
         """
         if self._running is not None and not (task := self._running[0]).cancel() and not task.cancelled():
             task.exception()  # Otherwise asyncio logs it.

@@ -5,12 +5,13 @@ decision.
 
 Diverged replicas can have the same leader epochs, so the epoch comparison in planning.py cannot tell them apart.
 Instead, brokers store the leader epoch in which the chosen replica became leader, and report it with their log
-positions. If the partition's backup has a lower `chosen_epoch`, that leader or a later one uploads the partition again.
-If a rejected replica becomes leader again before its log is replaced, the choice is repeated in a later epoch.
+positions. If the partition's backup has a lower `chosen_epoch`, the chosen leader or a later leader uploads the
+partition again. If a rejected replica becomes leader again before its log is replaced, the choice is repeated in a
+later epoch.
 
-Each broker also compares the choices that it knows with the backup coordinator's status. So a broker does not report
-the backup as "ok" until the coordinator has learned of these choices, nor while the coordinator runs a release that
-ignores choices. This module does no I/O.
+Each broker also compares the choices that it knows with the backup coordinator's status. A broker does not report the
+backup as "ok" until the coordinator has learned of these choices. It also does not report "ok" while the coordinator
+runs a release that ignores choices. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -47,7 +48,9 @@ def describe_pending(choices: Choices, backed_up: Choices, topics: TopicsImage) 
 
 
 class PendingChoices:
-    """Caches the last result of `describe_pending`, because tiering reads the backup's status for each partition."""
+    """Caches the last result of `describe_pending`, because that text is part of the backup's status, which tiered
+    storage reads once for every partition.
+    """
 
     def __init__(self) -> None:
         self._arguments: tuple[object, ...] = None, None, None

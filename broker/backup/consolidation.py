@@ -8,8 +8,9 @@ Neighbouring small ranges are joined. A joined range is joined again only once t
 so a byte is uploaded a logarithmic number of times. Ranges are also moved out of objects that are mostly unused,
 or tiny and shared by few ranges. This module does no I/O.
 
-A point then has about one range for every 6 MB, and up to 120 per partition. In a simulation of 1,000 partitions, with
-sizes in place of records, a day at 20 MB/s retained 1,728 GB in 385,000 ranges, and uploaded 3,530 GB.
+With consolidation, a backup point has about one range for every 6 MB, and up to 120 ranges per partition. A simulation
+of 1,000 partitions tracked sizes instead of real records. After a day at 20 MB/s, the backup retained 1,728 GB in
+385,000 ranges, and had uploaded 3,530 GB.
 """
 
 from __future__ import annotations
@@ -26,17 +27,16 @@ SMALL_RANGE_BYTES: Final = 2 << 20
 TINY_RANGE_BYTES: Final = 16 << 10
 TINY_OBJECT_BYTES: Final = 1 << 20
 MANY_RANGES: Final = 32
-"""A tiny object is not merged with others if the backup still uses at least this many of its ranges.
-
-Merging would not help. The uploader may put as few as this many files into one object, so many small logs would end up
-in tiny objects again. Every consolidation pass would then upload them once more.
+"""A tiny object in the backup store is not merged with others if it holds at least this many offset ranges that are
+still in use. Merging would not help: the uploader may put as few as this many segment files into one object, so many
+small logs would end up in tiny objects again. Every consolidation pass would then upload those logs once more.
 """
 BYTES_PER_POINT: Final = OBJECT_BYTES_MAX
 BYTES_PER_NEW_BYTE: Final = 2
 
 
 def budget_for(new_bytes: int) -> int:
-    """Returns how many bytes one backup point may re-upload to merge small ranges.
+    """Returns how many bytes one backup point may re-upload in order to merge small offset ranges.
 
     The budget grows with `new_bytes`, the bytes produced per backup interval. With a fixed budget, merging could not
     keep up with fast producers.
@@ -47,8 +47,11 @@ def budget_for(new_bytes: int) -> int:
 def begin_consolidation(
     partitions: Mapping[PartitionKey, PartitionBackup], object_sizes: Mapping[str, int]
 ) -> Generator[None, None, RewritePass]:
-    """Returns a pass that joins small ranges and moves ranges out of tiny or mostly unused objects. Yields to allow
-    time slicing.
+    """Prepares a pass over the backup that uploads some offset ranges again, to get fewer and larger files (objects) in
+    the object store.
+
+    The pass joins small adjacent ranges. It also moves ranges out of objects that are tiny or mostly unused. This
+    generator yields to allow time slicing, and returns the pass.
     """
     live: Counter[str] = Counter()
     counts: Counter[str] = Counter()
@@ -67,8 +70,8 @@ def begin_consolidation(
 
 
 def _groups(ranges: Sequence[Range]) -> Iterator[list[Range]]:
-    """Groups a partition's ranges for merging. Adjacent ranges that are worth merging share a group, and any other
-    range is a group of its own.
+    """Groups a partition's backed-up offset ranges for merging. Adjacent ranges that are worth merging share a group,
+    and any other range is a group of its own.
 
     The groups are yielded newest first, and the ranges within each group are also newest first.
     """

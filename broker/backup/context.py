@@ -41,7 +41,9 @@ class BackupContext:
     choices: Callable[[], Choices]
     image: Callable[[], MetadataImage]
     refresh_metadata: Callable[[], Awaitable[bool]]
-    """Brings `image` up to date, by committing a metadata record and waiting for it. Returns False on a timeout."""
+    """A function that brings `image` up to date. It commits a metadata record and waits until this broker has applied
+    it. Returns False on a timeout.
+    """
     metadata_batch_at: Callable[[int], Awaitable[tuple[int, int] | None]]
     """Returns the epoch and timestamp of the committed metadata batch at an offset; None if it is missing or
     damaged.

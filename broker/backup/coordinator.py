@@ -3,8 +3,10 @@ with the lowest id.
 
 1. Poll: if neither a log nor the metadata has changed, no point is made. The coordinator then only checks
    occasionally whether a restored cluster has taken over the backup, or the store has been replaced.
-2. Cut: all brokers pause their high watermarks, and then all resume (participant.py).
-3. The metadata is brought up to date. A position counts only if its leader epoch is still the partition's.
+2. Cut: all brokers pause their high watermarks and record them as their log positions. Then all let them advance again
+   (participant.py).
+3. The metadata is brought up to date. The log position that a broker reported for a partition is valid only if the
+   partition's leader epoch has not changed since.
 4. Each broker uploads the new records up to its positions.
 5. The point is written.
 
@@ -15,7 +17,8 @@ Steps 3 to 5 skip the partitions that are unchanged since the latest point. This
 attempt succeeded for all partitions, the topics are the same, and the backup has not been reloaded from the store
 since. Any other attempt, and each full point, processes all partitions.
 
-Two brokers may both act as coordinator for a moment. That is safe, because only one of them can create a point.
+Two brokers may both act as coordinator for a moment. That is safe, because only one of them can create the next point
+in the store.
 """
 
 from __future__ import annotations
@@ -47,7 +50,9 @@ from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
 from storage.backup.points import BrokerSettings, PartitionBackup, PartitionKey
 
 PAUSE_MS: Final = 50
-"""The initial time limit for pausing the high watermarks during a cut. It doubles if brokers respond too slowly."""
+"""The initial limit on how long brokers stop their high watermarks from advancing. They do that so that a backup point
+gets consistent offsets. The limit doubles if brokers respond too slowly.
+"""
 STALE_INTERVALS: Final = 2
 """How many backup intervals to wait for partitions whose leader has not reported a log position. After that, an
 incomplete backup point is written without their new records."""
@@ -60,7 +65,8 @@ class Cut(NamedTuple):
 
 
 class _Basis(NamedTuple):
-    """The draft and the topic metadata that the coordinator had after its last backup point.
+    """What the backup coordinator had after writing its last backup point: the draft of the next point, and the topic
+    metadata.
 
     If the next attempt finds the same draft and the same topics, it processes only the partitions that have changed.
     """
@@ -80,9 +86,9 @@ class Coordinator:
         self._digests: dict[int, bytes] = {}
         """By broker id, the digest of the log positions that the broker reported for the last backup point."""
         self._members: list[Uuid] = []
-        """The incarnations of the unfenced brokers at the last poll."""
+        """The incarnation ids of the unfenced brokers when the backup coordinator last polled them."""
         self._settings: list[BrokerSettings] = []
-        """The settings that the unfenced brokers reported at the last poll."""
+        """The settings that the unfenced brokers reported when the backup coordinator last polled them."""
         self._pause_ms = PAUSE_MS
         self._stale_since_s: float | None = None
         """When the coordinator began to wait for partitions whose leaders have reported no valid log position; None if
@@ -160,7 +166,8 @@ class Coordinator:
     async def _read_age(self) -> None:
         """Sets `current` from the time of the last complete backup point in the store.
 
-        Making a new point may take long. Meanwhile, an operator needs the backup's age to decide on a restore.
+        It may take long until a new backup point is finished. The status must show the backup's age even before then,
+        because an operator needs the age to decide on a restore.
         """
         await self._writer.sync()
         if (latest := self._writer.latest) is not None:
@@ -180,10 +187,11 @@ class Coordinator:
         return is_rewriting or writer.draft.needs_full or writer.is_proof_deleted or bool(self.rejected)
 
     async def _finds_other_writer(self, now: Instant) -> bool:
-        """Checks periodically whether another writer has added a point, or the store was replaced.
+        """Returns whether another broker or cluster has added a backup point, or the store has been replaced. The store
+        is only asked once per `poll_period_s`.
 
-        A busy cluster notices that when the conditional write of its next point fails, but an idle cluster writes no
-        points.
+        This check is for an idle cluster, which writes no points. A busy cluster notices either change when the
+        conditional write of its next point fails.
         """
         if now.monotonic_s - self._listed_s >= self._context.poll_period_s:
             if not await self._context.store.call(is_latest, self._writer.backup_id, self._writer.next_number - 1):
@@ -294,7 +302,8 @@ class Coordinator:
         return partitions
 
     def _keep_unlisted_records(self, image: MetadataImage) -> Generator[None, None, None]:
-        """Keeps newly tiered records in the backup while a restore could not find them in tiered storage.
+        """Keeps records in the backup although they were recently copied to tiered storage, as long as a restore would
+        not find them there.
 
         The backup normally leaves tiered records out. A restore finds their segments through the topic
         `__remote_log_metadata`. If the backup of that topic is out of date, it may not list the newest segments.
@@ -349,8 +358,8 @@ class Coordinator:
     def _is_erasure_due(self, now: Instant) -> bool:
         """Whether to start erasing deleted records from the backup store.
 
-        This is False until the brokers have reported their log positions once, because those show which logs compaction
-        has changed.
+        This is False until the brokers have reported their log positions once, because the positions show which logs
+        compaction has changed.
         """
         is_due = self._writer.erasure.is_due(now.wall_ms, self._context.config.barnabas_backup_window_ms)
         return is_due and self._last_cut_s is not None and not self._maintenance.is_erasing
@@ -369,8 +378,8 @@ class Coordinator:
     ) -> bool:
         """Whether anything has changed that justifies a new backup point.
 
-        A change of leader epochs alone does not count. A copy of a cluster gets new leader epochs when it starts, and
-        would otherwise write a point and so take over the original's backup.
+        A change of leader epochs alone does not count. The reason is that a copy of a cluster gets new leader epochs
+        when it starts. If a new epoch counted, the copy would write a point, and so take over the original's backup.
         """
         latest = self._writer.latest
         if latest is None or self._writer.draft.needs_full or self._writer.is_proof_deleted:

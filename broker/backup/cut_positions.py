@@ -18,8 +18,9 @@ class CutPositions:
 
     def __init__(self) -> None:
         self.digests: dict[int, bytes] = {}
-        """The digest (an id) of each broker's last report, by broker id. The coordinator sends it back in its next
-        request. The broker can then reply with only the positions that have changed since that report.
+        """The digest (an id) of each broker's last report, by broker id. The backup coordinator includes the digest in
+        its next request to that broker. The broker can then reply with only the positions that have changed since that
+        report.
         """
         self._reported: dict[int, dict[PartitionKey, Position]] = {}
         self.valid: dict[PartitionKey, Position] = {}
@@ -29,7 +30,9 @@ class CutPositions:
         """The partitions without a valid log position. The backup may lack their newest records."""
 
     def receive(self, replies: Mapping[int, Reply]) -> Generator[None, None, set[PartitionKey]]:
-        """Stores the brokers' reports, and returns the partitions for which a report has changed."""
+        """Stores the log positions that the brokers have reported, and returns the partitions whose reported position
+        has changed.
+        """
         before, self._reported, self.digests = self._reported, {}, {}
         changed: set[PartitionKey] = set()
         for broker_id, reply in replies.items():

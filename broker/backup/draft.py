@@ -1,4 +1,6 @@
-"""The next backup point, while it is being built. Uploads from failed attempts are kept for the next attempt."""
+"""The next backup point, while it is being built. If an attempt to write the point fails, its finished uploads are kept
+for the next attempt.
+"""
 
 from __future__ import annotations
 
@@ -24,10 +26,14 @@ class Draft:
         """The log position and upload plan of each partition that is not yet fully uploaded for this backup point."""
         self.positions: Mapping[PartitionKey, Position] = {}
         self.new_bytes = 0
-        """The number of bytes uploaded for new records, not counting ranges that were uploaded again."""
+        """The number of bytes of new records uploaded for this backup point. Re-uploads of data that the backup already
+        had do not count.
+        """
         self.needs_full = False
         self.oldest: PointHeader | None = None
-        """If set, the oldest point to keep: writing this draft expires all earlier points."""
+        """The oldest backup point to keep, or None if this draft expires no points. Writing the draft expires all
+        points before this one.
+        """
         self.lost_keys: set[str] = set()
         """The keys of objects that are lost from the store, so that the new backup point must not refer to them."""
         self._damaged_logs: dict[PartitionKey, int] = {} if previous is None else previous._damaged_logs
@@ -35,16 +41,16 @@ class Draft:
         epoch changes, the damaged log does not replace the intact copy in the backup.
         """
         self._changed: set[PartitionKey] = set()
-        """The partitions that planning has changed in this draft. All others are the same as in the latest backup
-        point.
+        """The partitions whose backup has changed in this draft. All other partitions are the same as in the latest
+        backup point.
         """
         self._changed_before: set[PartitionKey] = set() if previous is None else previous._changed
 
     def list_unsettled(self) -> set[PartitionKey]:
         """Returns the partitions whose upload must be planned again even if their log position has not changed.
 
-        These are the partitions that this draft or the previous one has changed. For any other partition,
-        `planning.plan` would get the same arguments as before, and again find nothing to do.
+        These are the partitions whose backup has changed in this draft of a backup point, or in the previous draft. For
+        any other partition, `planning.plan` would get the same arguments as before, and again find nothing to do.
         """
         return self._changed | self._changed_before
 

@@ -1,4 +1,5 @@
-"""Finds the backup objects that still hold deleted records, so that their live data can be moved and they can expire.
+"""Finds the backup objects that still hold deleted records, so that their live data can be moved to new objects, and
+the old objects can expire.
 
 Records are deleted by retention, DeleteRecords, compaction, or topic deletion. A deleted record may remain inside a
 range that the backup still needs, or in an unreferenced part of an object. Consolidation also leaves unreferenced
@@ -31,11 +32,17 @@ class Erasure:
 
     def __init__(self) -> None:
         self.deleted_through = 0
-        """The number of the newest backup object that may hold records deleted since the last erasure pass began."""
+        """The number of the newest backup object that may hold deleted records. Only deletions since the start of the
+        last erasure pass count. An erasure pass rewrites backup objects to get deleted records out of the store.
+        """
         self.in_progress = 0
-        """The value of `deleted_through` when the running erasure pass began; 0 if no pass is running."""
+        """The number of the newest backup object that the running erasure pass covers: the value of `deleted_through`
+        when the pass began. 0 if no pass is running.
+        """
         self.erased_ms = 0
-        """The start time of the last completed erasure pass."""
+        """The start time of the last completed erasure pass, which rewrote backup objects to get deleted records out of
+        the store.
+        """
         self.cleaned: dict[PartitionKey, int] = {}
         """Maps a partition to the offset up to which its log is compacted. It includes only the compacted logs that
         differed from their backups when the brokers last reported their positions.

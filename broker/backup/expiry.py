@@ -3,8 +3,8 @@
 Normally the expiry is first recorded in the next point, and the objects are deleted afterwards. Writing that point
 proves that this cluster still owns the backup. A full store has no room for new records, so a copy of the latest point
 records the expiry instead (`expire_in_full_store`). If even that copy does not fit, the objects are deleted first,
-after a listing has confirmed that this cluster wrote the newest point. `backup verify` then reports them as missing
-until a point has recorded their expiry.
+after a listing has confirmed that this cluster wrote the newest point. `backup verify` then reports those objects as
+missing until a point has recorded the expiry.
 """
 
 from __future__ import annotations
@@ -36,7 +36,9 @@ class Expiry:
         self.extra_due_s = math.inf
         self._room_due_s = 0.0
         self.needs_room = False
-        """Whether the store is full, so that `make_room` must succeed before the next point is written."""
+        """Whether the backup store is full, so that `make_room` must succeed before the next backup point is
+        written.
+        """
         self._planned = 0
         self._deletion: asyncio.Task[None] | None = None
         self._deletion_problem: str | None = None
@@ -48,8 +50,8 @@ class Expiry:
     def _window_start_ms(self) -> int:
         """Returns the start time of the backup's retention window. Older backup points may expire.
 
-        Shortly after startup, the window is measured from the newest point found in the store, plus the time since
-        startup. The wall clock is not trusted yet: if it were ahead, points would expire too early.
+        Shortly after startup, the wall clock is not trusted: if it were ahead, points would expire too early. So the
+        current time is capped at the time of the newest point found in the store, plus the time since startup.
         """
         context, running_s = self._context, self._clock.monotonic() - self._started_s
         now_ms = min(context.point_clock.wall_ms(), context.replicas.retention_clock.wall_ms())
@@ -58,8 +60,8 @@ class Expiry:
         return now_ms - context.config.barnabas_backup_window_ms
 
     async def plan(self) -> None:
-        """Finds the points that have left the retention window, and makes the next point expire them. Raises
-        StoreError.
+        """Finds the backup points that are older than the retention window, and marks them for expiry in the next
+        backup point. Raises StoreError.
         """
         writer, now_s = self._writer, self._clock.monotonic()
         if writer.latest is not None and (self._deletion is None or self._deletion.done()):
@@ -89,7 +91,9 @@ class Expiry:
         self.needs_room |= self._clock.monotonic() >= self._room_due_s
 
     async def make_room(self, latest: PointHeader) -> None:
-        """Deletes expired points from a full store. Raises StoreFullError if even the expiry cannot be recorded."""
+        """Deletes expired backup points from a backup store that is full. Raises StoreFullError if there is not even
+        room to record the expiry.
+        """
         await self._delete(latest, is_store_full=True)
         self.needs_room, self._room_due_s = False, self._clock.monotonic() + self._context.poll_period_s
 

@@ -1,16 +1,16 @@
 """Writes a final backup point after the broker has stopped serving, so that a clean shutdown loses no records.
 
 When a whole cluster stops, it loses its quorum and its backup coordinator along the way, so each broker acts alone. If
-no other broker has taken over a partition, the broker uploads its log to the end and marks the partition as final. For
-its other partitions it uploads the committed records, because their new leader may stop before it learns of its
-election.
+no other broker has taken over a partition, the stopping broker uploads the whole log and marks the partition as final.
+For partitions that have been taken over, it uploads the committed records. The new leader might not upload them,
+because it may stop before it learns of its election.
 
 A final point is not a consistent snapshot across brokers, so all partitions that are not final are marked as stale.
 Once all partitions are final, nothing is missing, and the point is marked as a clean stop. A single node needs only one
 point for that.
 
-No coordinator will check that last point, and the operator may discard the disks in reliance on it. So the broker that
-writes the point also checks it, and repairs it as far as its own logs allow.
+No coordinator will check that last point, and the operator may discard the disks on the assumption that the backup is
+complete. So the broker that writes the point also checks it, and repairs it as far as its own logs allow.
 """
 
 from __future__ import annotations
@@ -39,13 +39,15 @@ from storage.remote.errors import DamagedCopyError, StoreAccessError, StoreError
 NO_LEADER_EPOCH: Final = -1
 RETRY_S: Final = 0.1
 REPAIRS_MAX: Final = 2
-"""The maximum number of repair rounds at shutdown. Two are needed: a check finds lost data only after damaged points
-have been repaired.
+"""The maximum number of times that a stopping broker repairs the backup and checks it again. Two rounds are needed,
+because a check finds lost data only after damaged backup points have been repaired.
 """
 
 
 async def finish_backup(context: BackupContext, writer: PointWriter, uploader: Uploader, known: CheckResult) -> Verdict:
-    """Writes, checks and if necessary repairs this broker's final point at shutdown. Returns the backup's state."""
+    """Writes this broker's last backup point at shutdown, checks it, and repairs it if necessary. Returns the backup's
+    state and the reason for that state.
+    """
     maintenance = Maintenance(writer.erasure)
     checker = Checker(context, writer, maintenance, known)
     failure: Verdict | None = None

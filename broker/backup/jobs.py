@@ -52,7 +52,8 @@ DELETIONS_PER_CHECK: Final = 100
 class RangeSource(msgspec.Struct, frozen=True, gc=False):
     """An offset range to upload, and where its bytes are in the segment files.
 
-    This is not a named tuple, because the event loop pickles thousands at once, and named tuples pickle more slowly.
+    This class is not a named tuple, because the event loop pickles thousands of instances at once, and named tuples
+    pickle more slowly.
     """
 
     start_offset: int
@@ -63,7 +64,9 @@ class RangeSource(msgspec.Struct, frozen=True, gc=False):
 
 class UploadedRange(msgspec.Struct, frozen=True, gc=False):
     entry: tuple[int, int, int] | None
-    """The range's position, size and checksum in the uploaded object; None if it has no intact batch."""
+    """The position, size and checksum of the offset range's bytes in the uploaded object. None if the range has no
+    intact batch.
+    """
     gaps: list[Gap]
     has_all_records: bool
 
@@ -113,7 +116,9 @@ class FunctionJob(NamedTuple, Generic[T]):
 
 
 class BackupJob(NamedTuple, Generic[T]):
-    """A job that runs another job on the decrypted view of a backup, so that encryption happens in the I/O process."""
+    """A job that runs another job on a wrapper of the store, which encrypts writes and decrypts reads. This way, the
+    encryption happens in the I/O process.
+    """
 
     secret: BackupSecret | None
     job: StoreJob[T]
@@ -134,9 +139,9 @@ def confirm_store(store: ObjectStore, backup_id: Uuid) -> None:
 
 
 class GuardedJob(NamedTuple, Generic[T]):
-    """A job that runs another job, and checks before and after it that the store still has the expected backup id.
+    """A job that runs another job, and checks the store's backup id both before and afterwards.
 
-    The store may be a volume, which can be mounted or unmounted at any time.
+    The id can change at any time, because the store may be a volume that gets mounted or unmounted.
     """
 
     backup_id: Uuid
@@ -194,14 +199,15 @@ def read_latest(store: ObjectStore, known: PointHeader | None) -> PointHeader | 
 
 
 def read_time(store: ObjectStore, number: int, latest: PointHeader) -> int:
-    """Returns the time of a point; -1 if it cannot be read."""
+    """Returns the timestamp of backup point `number`, or -1 if that point cannot be read."""
     with suppress(*UNREADABLE):
         return time_of(latest if number == latest.number else Chain(store).point(number).header, latest)
     return -1
 
 
 def read_state(store: ObjectStore, header: PointHeader) -> tuple[bytes, str]:
-    """Reads the backup's state at a point. Returns the state and a description of any damage.
+    """Reads what the backup contains at the backup point `header`. Returns that state, encoded, and a description of
+    any damage.
 
     The state is encoded as a full point, which is much faster than pickling it. If the point is damaged, the state
     comes from an earlier point, and may be used only to build the next point.
@@ -215,8 +221,8 @@ def read_state(store: ObjectStore, header: PointHeader) -> tuple[bytes, str]:
 def _state_before_damage(chain: Chain, latest: PointHeader) -> BackupState:
     """Returns a state from which the backup can continue although its latest point is damaged.
 
-    The state is taken from an earlier full point, so that point's records need no new upload. If no full point is
-    readable, the state is empty.
+    The state is taken from an earlier full point, so the records in that earlier point need not be uploaded again. If
+    no full point is readable, the state is empty.
     """
     numbers = range(latest.base, max(latest.oldest, latest.generation_start) - 1, -1)
     if (point := _first_full_point(chain, numbers)) is None:
@@ -258,7 +264,8 @@ def compare_with_restored(store: ObjectStore, latest: PointHeader) -> tuple[Poin
 def append_point(store: ObjectStore, backup_id: Uuid, number: int, data: bytes) -> None:
     """Writes an encoded backup point, after checking that the store has the expected id and the previous point.
 
-    The second check detects a store that was rolled back to a snapshot, which still has the same id.
+    Checking for the previous point detects a store that was rolled back to a snapshot. The id would not show that,
+    because it stays the same.
     """
     confirm_store(store, backup_id)
     try:
@@ -312,8 +319,8 @@ def _delete(store: ObjectStore, backup_id: Uuid, numbers: range, live: set[str])
 def expire_in_full_store(store: ObjectStore, backup_id: Uuid, latest: PointHeader, since_ms: int) -> int:
     """Expires old backup points when the store is full, and returns the number of deleted objects.
 
-    An expiry must be recorded in a new point. This writes a copy of the latest point for that, because a copy needs no
-    room for new data.
+    An expiry must be recorded in a new backup point. This function uses a copy of the latest point as the new point,
+    because a copy needs no room for new data.
     """
     chain, number = Chain(store), latest.number + 1
     is_only_one_needed = latest.is_complete and latest.time_ms <= since_ms and latest.oldest < latest.number

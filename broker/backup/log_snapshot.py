@@ -1,4 +1,6 @@
-"""Snapshots of logs for a backup point, and the byte ranges of their segment files that hold given offsets."""
+"""Snapshots of logs for a backup point. A snapshot also finds the byte ranges of the segment files that hold a given
+range of offsets.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +26,7 @@ from storage.segment import Segment
 class Piece(NamedTuple):
     """A byte range of a segment file that holds whole batches.
 
-    Its offsets begin where the previous piece ends, and end at `end_offset`.
+    A piece covers the log offsets from the `end_offset` of the previous piece up to its own `end_offset`.
     """
 
     end_offset: int
@@ -36,10 +38,10 @@ class Piece(NamedTuple):
 class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
     """A log's offsets and list of segments at a cut, the instant that a backup point captures.
 
-    The snapshot keeps its own list of segments. Later compaction may replace those segments, and drop records because
-    newer ones were written after the cut. All snapshots of a cut are taken in a single loop iteration, so `of` only
-    copies references. A snapshot is reused for later cuts while all its fields still match the log (position_table.py),
-    so `position` must depend only on these fields.
+    The snapshot keeps its own list of segments, because compaction may replace the log's segments after the cut. The
+    replacements may lack records that were only superseded after the cut. All snapshots of a cut are taken in a single
+    loop iteration, so `of` only copies references. A snapshot is reused for later cuts while all its fields still match
+    the log (position_table.py), so `position` must depend only on these fields.
     """
 
     replica: Replica
@@ -55,7 +57,7 @@ class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
     log_end_offset: int
     """The log end offset when the snapshot was taken.
 
-    While this and `truncations` are unchanged, the size of the last segment is unchanged too.
+    If the log still has this end offset and the same `truncations`, its last segment also still has the same size.
     """
 
     @classmethod
@@ -93,7 +95,9 @@ class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
         return Position(self.key, self.leader_epoch, *offsets, size, committed, local_start if tiered_end >= 0 else -1)
 
     def _bytes_before(self, offset: int) -> int:
-        """Returns the size of the batches before an offset. Raises BlockingIOError instead of waiting for the disk."""
+        """Returns the total size in bytes of the log's batches before `offset`. Raises BlockingIOError instead of
+        waiting for the disk.
+        """
         number = floor_of(self.segments, offset)
         segment, size = self.segments[number], sum(each.size for each in self.segments[:number])
         if offset <= segment.base_offset:
@@ -111,7 +115,7 @@ class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
         return -1 if epoch is None else epoch
 
     def divergence(self, last_offset: int, last_epoch: int) -> int:
-        """Returns an offset from which the log differs from its backup, or -1 if the log continues the backup.
+        """Returns an offset from which the log differs from its backup, or -1 if the log agrees with the backup.
 
         `last_offset` and `last_epoch` are the offset and leader epoch of the backup's last record.
         """
@@ -123,8 +127,8 @@ class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
     def lost_ranges(self, start_offset: int, end_offset: int) -> list[Gap]:
         """Returns the offset ranges of lost records that have left no bytes in the segment files.
 
-        An upload finds damaged batches by reading them, but here there is nothing to read. The backup must still record
-        these ranges as gaps. Otherwise it would assume that compaction had removed the records.
+        An upload finds damaged batches by reading them, but these ranges have no bytes to read. The backup must still
+        record these ranges as gaps. Otherwise the records would look as if compaction had removed them.
         """
         return [
             Gap(max(hole.start_offset, start_offset), min(hole.end_offset, end_offset))
@@ -173,9 +177,11 @@ def _end_of(segment: Segment, offset: int) -> int:
 
 
 def _split_of(segment: Segment, position: int, end: int) -> BatchLocation | None:
-    """Returns the batch at which to split a part of a segment that is larger than `RANGE_BYTES_MAX`.
+    """Returns the batch at which to split a byte range of a segment file, if the range is larger than
+    `RANGE_BYTES_MAX`.
 
-    The part lies between the file positions `position` and `end`. Returns None if it need not or cannot be split.
+    The range lies between the file positions `position` and `end`. Returns None if the range is small enough, or cannot
+    be split.
     """
     at = position + RANGE_BYTES_MAX
     while at < end and (offset := segment.offset_index.upper_bound_offset(at)) is not None:

@@ -1,4 +1,4 @@
-"""Decides which backed-up ranges to re-upload.
+"""Decides which offset ranges to upload again although they are already in the backup.
 
 There are three reasons, in order of priority: to repair damage, to merge small ranges (consolidation), and to get
 deleted records out of the store (erasure).
@@ -27,7 +27,9 @@ logger = logging.getLogger(__name__)
 
 
 class Maintenance:
-    """Runs the repair, consolidation and erasure passes. Long methods are generators, to allow time slicing."""
+    """Runs the passes that re-upload parts of the backup: to repair damage, to merge small offset ranges, and to erase
+    deleted records. Long methods are generators, to allow time slicing.
+    """
 
     def __init__(self, erasure: Erasure) -> None:
         self._erasure = erasure
@@ -74,8 +76,8 @@ class Maintenance:
     def plan(
         self, draft: Draft, positions: Mapping[PartitionKey, Position], new_bytes: int
     ) -> Generator[None, None, dict[PartitionKey, list[Span]]]:
-        """Returns the spans that the next point uploads again, by partition. `new_bytes` is the number of bytes
-        produced per backup interval.
+        """Returns the offset ranges (spans) to re-upload for the next backup point, by partition. `new_bytes` is the
+        number of bytes produced per backup interval.
         """
         logs, budget = Logs(draft.partitions, positions, self._erasure.cleaned), budget_for(new_bytes)
         chosen: dict[PartitionKey, list[Span]] = {}
@@ -86,7 +88,7 @@ class Maintenance:
         return chosen
 
     def advance(self, draft: Draft, *, has_stale: bool) -> Generator[None, None, bool]:
-        """Records that the planned uploads are done.
+        """Records that the re-uploads chosen by `plan` are done.
 
         Returns True if this completes the erasure of deleted records from the backup.
         """

@@ -1,6 +1,8 @@
-"""The calls between brokers, which travel as MessagePack in the private API (`protocol/extensions/backup_api.py`).
+"""The backup's calls between brokers, which travel as MessagePack in the private API
+(`protocol/extensions/backup_api.py`).
 
-Brokers of different releases exchange them during an upgrade, so fields may only be added, last and with defaults.
+Brokers of different releases exchange them during an upgrade, so existing fields must stay as they are. New fields must
+come last and have defaults.
 """
 
 from __future__ import annotations
@@ -24,15 +26,17 @@ class Position(msgspec.Struct, frozen=True, array_like=True, gc=False):
     log_start_offset: int
     end_offset: int
     tiered_end_offset: int = -1
-    """The end of the offsets that are in tiered storage; -1 if the log is not tiered."""
+    """The offset up to which the log has been copied to tiered storage; -1 if the log is not tiered."""
     clean_offset: int = -1
     """The offset up to which this broker has compacted the log; -1 if the log is not compacted."""
     compacted_bytes: int = 0
-    """The size of a compacted log."""
+    """The log's size in bytes. Only set for a compacted log."""
     committed_bytes: int = -1
     """The size of a compacted log's batches between its start and `end_offset`; -1 if unknown."""
     local_start_offset: int = -1
-    """The first offset on the disk of a tiered log; -1 for other logs, and from an earlier release."""
+    """The first offset that a tiered log still has on the local disk. It is -1 if the log is not tiered, or if the
+    reporting broker runs an earlier release.
+    """
 
     @property
     def is_compacted(self) -> bool:
@@ -45,15 +49,19 @@ class Span(msgspec.Struct, frozen=True, array_like=True, gc=False):
     start_offset: int
     end_offset: int
     is_divisible: bool = False
-    """Whether an incomplete upload is kept, provided that it covers the beginning of the span."""
+    """Whether a partial upload of this offset range is kept. The uploaded part must begin at the start of the range."""
     needs_all_records: bool = False
-    """Whether the upload must be discarded if compaction has removed a record from the span."""
+    """Whether the upload must be discarded if compaction has removed a record from this offset range."""
     is_optional: bool = False
-    """Whether the span is a re-upload. The backup already has these offsets, so this upload may fail."""
+    """Whether this offset range is a re-upload. The backup already has these offsets, so it does no harm if the upload
+    fails.
+    """
     size: int = -1
-    """The size in bytes that the span must have, or the upload is discarded; -1 for any size."""
+    """The expected size of this offset range in bytes, or -1 for any size. The upload is discarded if its size
+    differs.
+    """
     is_repair: bool = False
-    """Whether the span replaces a damaged copy in the backup. The upload is then kept even if it has gaps."""
+    """Whether this offset range replaces a damaged copy in the backup. The upload is then kept even if it has gaps."""
 
 
 class Task(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -74,13 +82,17 @@ class Outcome(enum.IntEnum):
     DONE = 0
     UNFINISHED = 1
     COMPACTED = 2
-    """Compaction has changed the span: it lacks required records, or does not have the required size."""
+    """Compaction has changed the offset range that was to be uploaded: the range lacks required records, or does not
+    have the required size.
+    """
 
 
 class SpanResult(msgspec.Struct, array_like=True):
     outcome: Outcome = Outcome.UNFINISHED
     ranges: list[Range] = []
-    """The offset ranges that were uploaded. They are consecutive, and begin at the start of the span."""
+    """The offset ranges that were uploaded. They are consecutive, and the first begins at the start of the requested
+    range (the span).
+    """
     gaps: list[Gap] = []
 
 
@@ -88,14 +100,18 @@ class TaskResult(msgspec.Struct, array_like=True):
     key: PartitionKey
     spans: list[SpanResult]
     diverges_at: int = -1
-    """An offset from which the log differs from the backup, in which case nothing was uploaded; otherwise -1."""
+    """An offset from which the log differs from the backup, or -1 if no difference was found. If they differ, nothing
+    was uploaded.
+    """
 
 
 class Uploaded(msgspec.Struct):
     tasks: list[TaskResult] = []
     object_sizes: dict[str, int] = {}
     error: str = ""
-    """The reason why the upload ended early. The results until then are valid."""
+    """The reason why the upload ended early, or an empty string. The results for the data uploaded before the error are
+    still valid.
+    """
     problem: str = ""
     """Why a log could not be read. Usually a segment was deleted during the upload, and the next attempt succeeds."""
     is_store_full: bool = False
@@ -106,7 +122,7 @@ class Uploaded(msgspec.Struct):
 
 
 class GetStatus(msgspec.Struct, frozen=True, tag=True):
-    """Asks the coordinator for its status."""
+    """Asks the backup coordinator for the backup's status."""
 
 
 class GetMetadataBatch(msgspec.Struct, frozen=True, tag=True):
@@ -120,7 +136,7 @@ class GetMetadataBatch(msgspec.Struct, frozen=True, tag=True):
 class Poll(msgspec.Struct, frozen=True, tag=True):
     """Asks a broker for a digest of its log positions.
 
-    If no broker's digest has changed, the cluster is idle, and the coordinator need not collect the positions.
+    If no broker's digest has changed, the cluster is idle, and the backup coordinator need not collect the positions.
     """
 
     url: str
@@ -128,14 +144,18 @@ class Poll(msgspec.Struct, frozen=True, tag=True):
 
 
 class Pause(msgspec.Struct, frozen=True, tag=True):
-    """Asks the broker to record its log positions, and to hold its high watermarks still for at most `limit_ms`."""
+    """Asks the broker to record its log positions for a backup point, and to stop its high watermarks from advancing
+    for at most `limit_ms`.
+    """
 
     cut: Uuid
     limit_ms: int
 
 
 class Resume(msgspec.Struct, frozen=True, tag=True):
-    """Asks the broker to resume its high watermarks, and to report the positions that it recorded at `Pause`."""
+    """Asks the broker to let its high watermarks advance again, and to report the log positions that it recorded at
+    `Pause`.
+    """
 
     cut: Uuid
     known_digest: bytes = b""
@@ -148,7 +168,7 @@ class Upload(msgspec.Struct, frozen=True, tag=True):
     """Asks the broker to upload its records for a backup point.
 
     The broker replies after a short wait even if the upload is still running. The caller then polls for the result by
-    repeating the call without tasks.
+    repeating the call with an empty list of tasks.
     """
 
     cut: Uuid
@@ -166,17 +186,20 @@ class Reply(msgspec.Struct, frozen=True, omit_defaults=True):
     status: BackupStatus | None = None
     digest: bytes = b""
     was_paused: bool = False
-    """Whether the high watermarks were still paused when `Resume` arrived."""
+    """Whether the broker's high watermarks were still paused when `Resume` arrived. False means that they may have
+    advanced since `Pause`.
+    """
     positions: list[Position] = []
     uploaded: Uploaded | None = None
     metadata_batch: tuple[int, int] | None = None
     settings: dict[str, str | None] | None = None
-    """The broker's cluster-wide settings, without those that are specific to this broker. Set only in the reply to
-    `Poll`, and never by brokers of earlier releases.
+    """The broker's cluster-wide settings, without those that are specific to this broker. This field is set only in the
+    reply to `Poll`. Brokers of earlier releases never set it.
     """
     has_only_changes: bool = False
-    """Whether `positions` and `removed` hold only the changes since the report with `Resume.known_digest`. Brokers of
-    earlier releases always send all positions."""
+    """Whether `positions` and `removed` hold only the changes since the earlier report that `Resume.known_digest`
+    identifies. Brokers of earlier releases always send all positions.
+    """
     removed: list[PartitionKey] = []
     choices: Choices = ()
     """The partitions whose replicas have diverged, each with the replica that was chosen to be kept (choices.py). Set

@@ -6,14 +6,14 @@ cluster id and generation, so each backup point also names the last metadata rec
 committed before each point. A copy made before the point therefore has a different record at that offset, or none.
 
 Retention, a repair or a new disk may have removed that record from a broker's log. So the point's writer also saves the
-record's identity in a file, and a broker that finds it in neither place asks the other brokers. A broker process that
-has been running since the point was written also proves ownership. The owner writes a new point as soon as it deletes
-the record from its log.
+record's identity in a file. A broker that finds the record neither in its log nor in that file asks the other brokers.
+A broker process that has been running since the point was written also proves ownership. The owner writes a new point
+as soon as it deletes the record from its log.
 
-A node that starts while its disk is not mounted restores itself from the backup, and so takes the backup over. When it
-later starts with the real disk, it takes the backup back automatically if that loses nothing: the restored node must
-have stopped cleanly and received no records. Otherwise the operator decides, by naming the restore in
-`barnabas.backup.take.over`. The points that the restored node wrote are kept until they expire.
+A node that starts while its disk is not mounted restores itself from the backup, and so takes the backup over. When the
+node later starts with its real disk, it takes the backup back automatically if that loses nothing. For that, the run
+with the restored data must have stopped cleanly and received no records. Otherwise the operator decides, by naming the
+restore in `barnabas.backup.take.over`. The points that the restored node wrote are kept until they expire.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ class UnprovenOwnerError(FencedError):
     """This cluster cannot prove that it owns the backup.
 
     The proof is the metadata record that the latest backup point names, and no reachable broker has that record. A
-    broker that starts later may have it.
+    broker that starts later may have the record, so the error can be temporary.
     """
 
     def __init__(self, message: str, point: PointHeader) -> None:
@@ -115,7 +115,7 @@ def record_of(point: PointHeader) -> tuple[int, int, int]:
 
 
 async def forget_contradicted_records(context: BackupContext) -> None:
-    """Forgets the saved proofs of backup ownership that the metadata log does not confirm.
+    """Forgets each saved proof of backup ownership whose record is not in the metadata log.
 
     A proof is the offset, epoch and timestamp of a metadata record that this broker had when it wrote a backup point.
     This runs at each start, because the metadata log may have been replaced with an older copy.
@@ -162,8 +162,8 @@ def generation_to_replace(context: BackupContext) -> str | None:
 
 
 async def _may_take_over(latest: PointHeader, context: BackupContext, brokers: Brokers) -> bool:
-    """Whether this cluster may take its backup back from the restored cluster that wrote `latest`. Raises
-    StoreError.
+    """Whether this cluster may resume writing to its backup, after a cluster that was restored from the backup has
+    written the point `latest`. Raises StoreError.
     """
     if latest.generation == generation_to_replace(context):
         return True
@@ -184,8 +184,8 @@ async def _may_take_over(latest: PointHeader, context: BackupContext, brokers: B
 def adopt(state: BackupState, generation: str) -> BackupState:
     """Returns a copy of `state` from which this cluster can continue another cluster's backup.
 
-    The other cluster is either the original from which this one was restored, or another restored cluster. `generation`
-    is the id of the restore that created this cluster.
+    The other cluster is either the original from which this cluster was restored, or a cluster that was restored from
+    the backup. `generation` is the id of the restore that created this cluster.
 
     The next backup point must be a full point. All leader epochs are set to -1, which makes each leader compare the
     backed-up ranges with its log.

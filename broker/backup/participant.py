@@ -1,12 +1,13 @@
-"""A broker's part in a backup point: it reports the high watermarks of the partitions that it leads, and uploads.
+"""A broker's part in a backup point: it reports the high watermarks of the partitions that it leads, and uploads their
+new records.
 
-All brokers pause their high watermarks before any of them resumes, so the reported offsets form a consistent snapshot
-of the cluster, called a cut. Everything that acts on a record (a consumer, a transaction marker, a response to
-acks=all) waits for a high watermark. So nothing in the cut depends on a record outside it. If brokers reported one
-after another without pausing, the backup could contain only part of a transaction.
+All brokers pause their high watermarks before any broker lets them advance again, so the reported offsets form a
+consistent snapshot of the cluster, called a cut. Everything that acts on a record (a consumer, a transaction marker, a
+response to acks=all) waits for a high watermark. So nothing in the cut depends on a record outside it. If brokers
+reported one after another without pausing, the backup could contain only part of a transaction.
 
-Appends continue during the pause. It lasts one round trip, never waits for the store, and ends by itself if the
-coordinator is slow; the cut is then dropped.
+Appends continue during the pause. The pause lasts one round trip, and never waits for the store. If the backup
+coordinator is slow, the pause times out and the cut is discarded.
 
 The pause is limited to 50 ms; on a slow network that limit grows, up to 1 s.
 """
@@ -82,7 +83,9 @@ class Participant:
         return Reply()
 
     def _resume(self) -> bool:
-        """Resumes the high watermarks, and returns whether they were still paused."""
+        """Lets the high watermarks advance again after their pause for a backup point. Returns whether they were still
+        paused.
+        """
         timer, self._pause_timer = self._pause_timer, None
         if timer is None:
             return False

@@ -2,7 +2,7 @@
 
 Only committed records are uploaded, so ordinary truncation never concerns the backup. But after an unclean election or
 a power failure, the backup may have records that the leader lacks. Each new leader therefore compares the epoch of the
-backup's last offset with its own log, as it does for a follower, and the backup drops the ranges that differ.
+backup's last offset with its own log, as it does for a follower. The backup then drops the offset ranges that differ.
 
 The backup of a compacted log must not mix old ranges with newer ranges that have since been compacted. If compaction
 has removed a tombstone or an abort marker, a restore would bring the old record back. So a compacted log is uploaded
@@ -27,13 +27,16 @@ from storage.backup.points import Gap, PartitionBackup, Range
 _START: Final = attrgetter("start_offset")
 _END: Final = attrgetter("end_offset")
 COMPACTED_SIZE_RATIO: Final = 2
-"""A compacted log is uploaded again as a whole once its backup is this many times larger than the log."""
+"""A compacted log is uploaded again as a whole once its backup has grown to more than this multiple of the log's
+size.
+"""
 
 
 class Plan(NamedTuple):
     target: PartitionBackup
-    """The partition's backup as planned. Its offsets are those that the upload should reach, but its ranges are only
-    those uploaded so far."""
+    """The partition's backup as it should be after the planned upload. Its offsets are already the final ones, but it
+    lists only the offset ranges that have been uploaded so far.
+    """
     task: Task | None
     replaces_intact: bool = False
     """Whether the whole log is uploaded again although its existing backup is usable.
@@ -48,8 +51,9 @@ class Applied(NamedTuple):
     """Whether the partition is now backed up to the position that the backup point needs. If not, `backup` is an
     intermediate state, from which the next upload continues."""
     is_log_damaged: bool = False
-    """Whether an upload of the whole log was discarded because the log is damaged in batches that the existing backup
-    has intact."""
+    """Whether an upload of the whole log was discarded because some of the log's batches are damaged, and the existing
+    backup has intact copies of them.
+    """
 
 
 def plan(
@@ -57,8 +61,8 @@ def plan(
 ) -> Plan:
     """Decides what to upload to bring a partition's backup from `old` to `position`.
 
-    `optional` holds spans to upload again (rewriting.py). For a compacted log, an optional span whose `size` is -1
-    requests an upload of the whole log.
+    `optional` holds offset ranges (spans) that the backup already has, and that should be uploaded again
+    (rewriting.py). For a compacted log, an optional span whose `size` is -1 requests an upload of the whole log.
     """
     target = _target(old, position)
     start, end, ranges = target.start_offset, target.end_offset, target.ranges
@@ -89,8 +93,8 @@ def plan(
 def without_new_remote_segments(old: PartitionBackup | None, position: Position) -> Position:
     """Returns `position` with its tiered end offset lowered, so that newly tiered records stay in the backup.
 
-    The backup normally leaves out the records below the tiered end offset. But if its list of remote segments is
-    outdated, a restore would not find the newest segments. So the offset is lowered to its value in `old`, the
+    The backup normally leaves out the records below the tiered end offset. But if the backed-up list of remote segments
+    is outdated, a restore would not find the newest segments. So the offset is lowered to its value in `old`, the
     partition's current backup.
 
     This works only while the local disk or the backup still has all newly tiered records. Otherwise `position` is
@@ -189,7 +193,7 @@ def _can_replace(backup: PartitionBackup, span: Span, uploaded: SpanResult) -> b
 
 
 def _loses_batches(backup: PartitionBackup, uploaded: SpanResult) -> bool:
-    """Whether the upload lacks batches that the backup has."""
+    """Whether the new upload has a gap from damaged batches, at offsets that the existing backup has intact."""
     return any(
         new.start_offset < backup.end_offset
         and not any(
@@ -201,8 +205,8 @@ def _loses_batches(backup: PartitionBackup, uploaded: SpanResult) -> bool:
 
 
 def _unfinished(target: PartitionBackup, ranges: tuple[Range, ...], gaps: tuple[Gap, ...]) -> PartitionBackup:
-    """Returns a partly uploaded backup of a partition. Its leader epoch is -1, which makes the next plan compare it
-    with the log again.
+    """Returns a partly uploaded backup of a partition. Its leader epoch is -1, so that the partial backup is compared
+    with the log again before the next upload.
     """
     kept = tuple(each for each in gaps if ranges and each.start_offset < ranges[-1].end_offset)
     return replace(target, leader_epoch=-1, ranges=ranges, gaps=kept)

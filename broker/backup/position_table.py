@@ -30,14 +30,22 @@ class PositionTable:
     def __init__(self) -> None:
         self.snapshots: dict[PartitionKey, LogSnapshot] = {}
         self.digest = b""
-        """An id of the current set of positions, which changes whenever they do. It is empty before the first cut."""
+        """An id of the current set of positions, which changes whenever they do. It is empty until positions have been
+        recorded for a backup point.
+        """
         self._positions: dict[PartitionKey, Position] = {}
         self._outdated: dict[PartitionKey, None] = {}
-        """The partitions whose snapshot has changed or been removed since the last report."""
+        """The partitions whose log snapshot has changed or been removed since this broker last reported its positions
+        to the backup coordinator.
+        """
         self._incomplete: dict[PartitionKey, None] = {}
-        """The compacted logs whose size could not be read without waiting. The next attempt may succeed."""
+        """The compacted logs whose position lacks the committed size, because reading that size would have had to wait
+        for the disk. These logs are read again for the next report.
+        """
         self._active: list[PartitionKey] = []
-        """Some partitions whose positions changed at the last cut. They are the most likely to change again."""
+        """A sample of the partitions whose positions changed in the last report. They are the most likely to change
+        again, so `read_digest` checks them first.
+        """
         self._version = 0
 
     def take_snapshots(self, replicas: Replicas) -> None:
@@ -51,7 +59,8 @@ class PositionTable:
                 self._outdated[key] = None
 
     def read_positions(self) -> Generator[None, None, dict[PartitionKey, Position | None]]:
-        """Returns the current position of each log that may have changed, or None for a partition that was removed.
+        """Returns the current position of each log that may have changed since the last report. A partition that was
+        removed maps to None.
 
         Pass the result to `report` before taking new snapshots.
         """
@@ -89,7 +98,9 @@ class PositionTable:
         return Reply(digest=self.digest, positions=list(self._positions.values()))
 
     def read_digest(self, replicas: Replicas) -> Generator[None, None, bytes]:
-        """Returns `digest` if no position has changed since the last cut, and otherwise empty bytes."""
+        """Returns `digest`, the id of the last reported log positions, if none of them has changed since. Otherwise
+        returns empty bytes.
+        """
         digest, total = self.digest, 0
         if self._outdated:
             return b""
@@ -120,8 +131,9 @@ def _find_changed(
 ) -> tuple[int, dict[PartitionKey, LogSnapshot]]:
     """Finds the logs that have changed since their snapshots in `known` were taken.
 
-    Returns the number of replicas that this broker reports for a backup point, and a new snapshot of each changed log.
-    A difference in any field is a change. The comparison is inlined, because it runs for every idle partition.
+    Returns two values: the number of replicas, changed or not, whose positions this broker reports for a backup point;
+    and a new snapshot of each changed log. A log has changed if it differs from any field of its snapshot. The
+    comparison is inlined, because it runs for every idle partition.
     """
     count, changed = 0, {}
     for key, replica in replicas:

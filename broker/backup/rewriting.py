@@ -20,17 +20,21 @@ from storage.backup.data_objects import RANGE_BYTES_MAX
 from storage.backup.points import PartitionBackup, PartitionKey, Range
 
 COMPACTED_BYTES_MAX: Final = 16 << 20
-"""Consolidation uploads a whole compacted log only up to this size."""
+"""The size limit for uploading a whole compacted log again, when the only purpose is to merge small offset ranges in
+the backup (consolidation).
+"""
 
 ChooseGroups = Callable[[Sequence[Range]], Iterable[Sequence[Range]]]
-"""A function that groups a partition's ranges. Each group is uploaded as one range, and groups come in offset order."""
+"""A function that chooses which of a partition's backed-up offset ranges to upload again, and groups them. Each group
+is uploaded as one range. The groups come in offset order.
+"""
 
 
 class Logs(NamedTuple):
     backups: Mapping[PartitionKey, PartitionBackup]
     positions: Mapping[PartitionKey, Position]
     cleaned: Container[PartitionKey]
-    """The compacted logs that differ from their backups."""
+    """The logs that compaction has changed since they were backed up."""
 
 
 class RewritePass:
@@ -39,8 +43,8 @@ class RewritePass:
     ) -> None:
         """Prepares a pass that uploads the chosen ranges of the partitions in `keys` again.
 
-        A compacted log that has changed can only be uploaded as a whole. Normally a large one is therefore skipped.
-        With `is_required`, it is uploaded whatever its size.
+        A compacted log that has changed can only be uploaded as a whole. So the pass normally skips such a log if it is
+        large. With `is_required`, the log is uploaded whatever its size.
         """
         self._keys = list(keys)
         self._choose = choose
@@ -52,7 +56,9 @@ class RewritePass:
         """
 
     def plan(self, logs: Logs, budget: int, chosen: dict[PartitionKey, list[Span]]) -> Generator[None, None, None]:
-        """Adds the pass's next spans, about `budget` bytes in total, to `chosen`. Yields to allow time slicing."""
+        """Adds the next offset ranges (spans) that this pass re-uploads to `chosen`, about `budget` bytes in total.
+        Yields to allow time slicing.
+        """
         index, offset = self._planned = self._done
         while index < len(self._keys) and (key := self._keys[index]) not in chosen:
             for span, size in self._spans(key, logs):
@@ -67,8 +73,8 @@ class RewritePass:
             yield
 
     def advance(self) -> bool:
-        """Records that the upload of the planned spans is over, even if some failed. Returns whether the pass has
-        ended.
+        """Moves the pass past the offset ranges that `plan` last chose, even if some of their uploads failed. Returns
+        whether the pass has ended.
         """
         self._done = self._planned
         return self._done[0] == len(self._keys)
@@ -91,7 +97,9 @@ class RewritePass:
 
 
 def runs_of(is_chosen: Callable[[Range], bool]) -> ChooseGroups:
-    """Returns a function that selects the ranges for which `is_chosen` is true, and groups adjacent ones."""
+    """Returns a function that selects the backed-up offset ranges for which `is_chosen` is true, and groups adjacent
+    ones.
+    """
 
     def choose(ranges: Sequence[Range]) -> Iterator[list[Range]]:
         group: list[Range] = []

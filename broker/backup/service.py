@@ -87,17 +87,22 @@ class BackupService:
         """
         self._failure: Verdict | None = None
         self._reported = BackupStatus(reason="no point has been made and checked since the start")
-        """The last status received from the backup coordinator, when that is another broker."""
+        """The last backup status that this broker received from the backup coordinator. Only used while another broker
+        is the coordinator.
+        """
         self._logged = State.STARTING
         self._has_claimed = False
         self._pending_choices = PendingChoices()
         self._current: Instant | None = None
         """The latest time at which the backup is known to have had all committed records."""
         self._proven: Instant | None = None
-        """When the latest check that found no damage began. Like `_current`, it survives a change of coordinator."""
+        """When the latest check of the backup that found no damage began. Like `_current`, this value is kept when
+        another broker becomes the backup coordinator.
+        """
         self._deletions: dict[Uuid, float] = {}
         """For each remote segment that is waiting for deletion, the time when `may_delete` first found it expired. The
-        segment is deleted only once the backup is current as of a later time."""
+        segment is deleted only once the backup has caught up with the logs after that time.
+        """
 
     @property
     def status(self) -> BackupStatus:
@@ -137,7 +142,9 @@ class BackupService:
 
     @property
     def is_started(self) -> bool:
-        """Whether the backup has been started. A read-only copy of a cluster never starts it, and reports no backup."""
+        """Whether the backup service has been started. A read-only copy of a cluster never starts the service, and
+        reports that it has no backup.
+        """
         return self._task is not None
 
     @property
@@ -158,8 +165,8 @@ class BackupService:
     def may_change_tiered_storage(self) -> bool:
         """Whether this cluster may write to and delete from tiered storage.
 
-        It may not if another cluster has taken over the backup, because both clusters use the same remote segments. Nor
-        may it at startup, until it is known which cluster owns the backup.
+        The result is False if another cluster has taken over the backup, because both clusters use the same remote
+        segments. It is also False at startup, until it is known which cluster owns the backup.
         """
         status = self.status
         # While it starts, it is not known yet whose backup this is.
@@ -178,9 +185,9 @@ class BackupService:
     def may_delete(self, segment_id: Uuid, time_ms: int) -> bool:
         """Whether a remote segment may be deleted, because no backup point needs it any more.
 
-        `time_ms` is when the segment was marked for deletion. It must be before the oldest backup point. But clocks may
-        be wrong, so there is a second condition: the backup must have caught up with the logs since this method first
-        found the segment expired.
+        `time_ms` is when the segment was marked for deletion. The first condition is that this time is before the
+        oldest backup point. But clocks may be wrong, so there is a second condition: the backup must have caught up
+        with the logs since this method first found the segment expired.
         """
         # In the other states the age may be from the store, and so from a wall clock.
         is_current = self.status.state in (State.OK, State.DAMAGED)
@@ -282,7 +289,7 @@ class BackupService:
         self._proven = _later(self._proven, now.earlier(status.proven_ms, status.proven_age_ms))
 
     async def _is_fence_lifted(self) -> bool:
-        """Whether the backup may resume. It was stopped because another cluster seemed to own the store.
+        """Whether the backup may resume, after it was stopped because another cluster seemed to own the store.
 
         It may resume in three cases: the operator has ordered a takeover, this cluster's own store is back, or a broker
         now has the metadata record that proves ownership. Raises FencedError while that record is still missing.
@@ -357,7 +364,8 @@ class BackupService:
     async def _remember_store(self, found: Uuid) -> None:
         """Saves the backup id that was found in the store, and reports a replaced store if the id has changed.
 
-        The report is cleared when the original store is back, or when all its backup points would have expired.
+        The report is cleared when the original store is back. It is also cleared once all backup points in the original
+        store would have expired anyway.
         """
         if found == ZERO_UUID:
             return

@@ -1,4 +1,4 @@
-"""Checks whether a backup folder is on the same disk as this node's data. `barnabas doctor` reports it if so."""
+"""Checks whether a backup folder is on the same disk as this node's data. `barnabas doctor` reports a shared disk."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ class SharedDiskMonitor:
         self._context = context
         self._task: asyncio.Task[None] | None = None
         self.directory: str | None = None
-        """A log directory that is known to be on the backup's disk."""
+        """A log directory that was found to be on the same disk as the backup folder, or None."""
 
     def start(self) -> None:
         """Starts checking whether the backup folder is on the same disk as the data.

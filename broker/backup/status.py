@@ -43,15 +43,17 @@ class Instant(NamedTuple):
 
 
 class CheckResult(msgspec.Struct, frozen=True):
-    """What the backup's checks have found so far. A new coordinator, or a broker that is stopping, starts from it."""
+    """What the backup's checks have found so far. A new backup coordinator continues from these findings, and so does a
+    broker that checks its final backup point at shutdown.
+    """
 
     damage: str = ""
     failure: str = ""
     """Why the backup's checks cannot be run, even after retries; empty if they can."""
     damaged_objects: tuple[str, ...] = ()
     damaged_segments: tuple[Uuid, ...] = ()
-    """The ids of damaged remote segments. Every check reads these and `damaged_objects` again, so that unrepaired
-    damage stays reported.
+    """The ids of damaged remote segments. Every check of the backup reads these segments and the `damaged_objects`
+    again, so that unrepaired damage stays reported.
     """
 
 
@@ -60,7 +62,9 @@ Verdict = tuple[State, str]
 
 class Evidence(NamedTuple):
     check: CheckResult
-    """What the checks have found. A store that has been replaced since the latest point counts as damage."""
+    """What the periodic checks of the backup have found. If the store has been replaced since the latest backup point,
+    that counts as damage.
+    """
     failure: Verdict | None = None
     """Why the last attempt to bring the backup up to date failed."""
     gaps: str = ""
@@ -70,11 +74,11 @@ class Evidence(NamedTuple):
     reported: Verdict | None = None
     """The backup state to report until this broker has made and checked a backup point itself.
 
-    It is this broker's earlier state, or the state received from the backup coordinator.
+    This is either the state that this broker reported earlier, or the state received from the backup coordinator.
     """
     stalled_s: float = 0.0
-    """The duration of the current backup attempt if it is taking too long, otherwise 0. This is how a hanging store is
-    noticed, since it raises no error.
+    """How long the current attempt to make a backup point has been running, if that is too long. Otherwise 0. This is
+    how a hanging store is noticed, since it raises no error.
     """
     rejected: str = ""
     """A description of the partitions that may be backed up from the wrong replica. Their replicas had diverged, and
@@ -104,34 +108,40 @@ class BackupStatus(msgspec.Struct, frozen=True):
     state: State = State.STARTING
     reason: str = ""
     point: int = 0
-    """The number of the latest point; 0 if there is none, or the backup has not been read yet."""
+    """The number of the latest backup point. 0 if there is no point, or if the backup has not been read yet."""
     point_ms: int = -1
     current_ms: int = -1
-    """The latest time at which the backup is known to have had all committed records. It advances without new points
-    while nothing changes.
+    """The latest time at which the backup is known to have had all committed records. While the cluster is idle, this
+    time advances although no new backup points are written.
     """
     oldest_ms: int = -1
     """The time of the oldest backup point that can be restored, or -1 if the points' timestamps are unreliable. While
     it is -1, no segment is deleted from tiered storage.
     """
     is_owner: bool = False
-    """Whether the backup was found to be this cluster's."""
+    """Whether this cluster has confirmed that it owns the backup."""
     shares_segments: bool = False
-    """Whether another cluster, restored or copied from this one, owns the backup and reads the same remote segments."""
+    """Whether another cluster owns the backup and reads the same remote segments as this one. That happens if the other
+    cluster was restored or copied from this one.
+    """
     proven_point: int = 0
     """The number of the latest backup point that a check has found fully restorable. It is 0 if there is no such point,
     or if damage has been found since."""
     proven_ms: int = -1
-    """When the latest check that found no damage began."""
+    """When the latest check of the backup that found no damage began, by the wall clock."""
     age_ms: int = -1
     proven_age_ms: int = -1
-    """The time since the latest check that found no damage began, measured by the monotonic clock."""
+    """The time since the latest check of the backup that found no damage began, measured by the monotonic clock."""
     unproven_ms: int = -1
-    """The time since the last successful check began, or the age of this process if no check has succeeded."""
+    """The time since the last successful check of the backup began. If no check has succeeded, this is the time since
+    this process started.
+    """
     check: CheckResult = CheckResult()
     backup_id: Uuid = ZERO_UUID
     url: str = ""
-    """The URL from which `backup_id` was read. Brokers have different URLs while a rolling restart changes it."""
+    """The URL from which `backup_id` was read. Brokers can have different backup URLs during a rolling restart that
+    changes the URL.
+    """
     choices: Choices = ()
     """For each partition whose replicas had diverged, which replica's records the latest backup point holds (see
     choices.py)."""
@@ -171,7 +181,9 @@ class UnsupportedError(BackupError):
 
 
 class RetryError(BackupError):
-    """An ordinary race, such as a leader election, spoiled this attempt."""
+    """The attempt to make a backup point failed because of an ordinary race, such as a leader election, and should be
+    repeated.
+    """
 
 
 def verdict_of(error: BackupError | StoreError) -> Verdict:

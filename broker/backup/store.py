@@ -1,4 +1,4 @@
-"""Runs the backup's jobs on its store, and repeats them after short failures."""
+"""Runs the backup's jobs on its store, and retries them after transient failures."""
 
 from __future__ import annotations
 

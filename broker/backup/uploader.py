@@ -1,10 +1,10 @@
-"""Uploads spans of many logs into as few objects as possible.
+"""Uploads offset ranges of many logs to the backup store, in as few objects as possible.
 
 A span is a range of a partition's offsets. A thread finds the byte ranges for the next object, and opens their segment
 files. The I/O process then reads and uploads them. If retention, compaction or truncation changes a log meanwhile, that
 log's upload stays unfinished, and the other logs continue.
 
-A broker needs a further object for every 2,000 partitions that change within an interval.
+A broker writes one more object for every 2,000 partitions that change within a backup interval.
 """
 
 from __future__ import annotations
@@ -29,18 +29,21 @@ from storage.files import File
 from storage.remote.errors import StoreError, StoreFullError
 
 FILES_MAX: Final = 2000
-"""The number of segment files after which the uploader starts a new object."""
+"""The number of segment files that one object in the backup store is filled from, before the uploader starts a new
+object.
+"""
 SCARCE_FILES_MAX: Final = 32
 RANGES_AT_ONCE: Final = 64
-"""The maximum number of ranges that the reader thread plans in one call. It is limited because, while that thread runs,
-the event loop has to wait for the GIL after each system call."""
+"""The maximum number of offset ranges that the uploader's thread locates in the segment files in one call. The calls
+are kept short because, while that thread runs, the event loop has to wait for the GIL after each system call.
+"""
 FIRST_OBJECT_S: Final = 15.0
 """The target upload time for each object of the first backup point. `barnabas init` waits for signs of progress, and it
 sees progress only when an object is finished."""
 BACKLOG_BYTES: Final = 1 << 30
 """The number of bytes after which an upload stops early, so that a failure during a long first backup loses little
-work. The coordinator keeps the uploaded part, and starts another upload for the rest. This applies only to spans with
-`is_divisible`.
+work. The coordinator keeps the uploaded part, and starts another upload for the rest. An upload stops early only within
+an offset range (span) that has `is_divisible` set.
 """
 
 
@@ -50,7 +53,9 @@ class _SpanUpload:
     span: Span
     result: SpanResult
     open_ranges: int = 0
-    """The number of the span's ranges that are planned but not yet uploaded."""
+    """The number of parts of this offset range (span) that have been located in the segment files, but are not uploaded
+    yet.
+    """
     is_planned: bool = False
     has_lost_segments: bool = False
 
@@ -74,7 +79,9 @@ class Uploader:
     async def upload(
         self, backup_id: Uuid, number: int, snapshots: Mapping[PartitionKey, LogSnapshot], tasks: Sequence[Task]
     ) -> Uploaded:
-        """Uploads the tasks' spans from the log snapshots, into objects for backup point `number`."""
+        """Uploads the offset ranges that `tasks` request, reading them from the log snapshots. The new objects in the
+        store belong to backup point `number`.
+        """
         uploaded, uploads = Uploaded(), []
         slicer = TimeSlicer(self._environment.clock)
         for task in tasks:
@@ -128,7 +135,7 @@ class Uploader:
 
 
 def _add_result(planned: _PlannedRange, key: str, uploaded: UploadedRange) -> None:
-    """Adds an uploaded range to the result of its span.
+    """Adds an uploaded offset range to the result of its span, the larger range that the backup coordinator requested.
 
     If the range has no intact batch, it gets no entry of its own. A neighbouring range is extended over its offsets
     instead.
@@ -149,7 +156,7 @@ def _add_result(planned: _PlannedRange, key: str, uploaded: UploadedRange) -> No
 
 
 def _objects(ranges: Iterator[_PlannedRange], choose_bytes: Callable[[], int]) -> Iterator[list[_PlannedRange]]:
-    """Groups the ranges into objects, and yields the ranges of each object.
+    """Divides the offset ranges among the objects to upload, and yields one list of ranges per object.
 
     It also yields empty lists in between, so that the caller can pause.
     """
@@ -188,7 +195,9 @@ def _ranges(uploads: Sequence[_SpanUpload], problems: list[str]) -> Iterator[_Pl
 
 
 def _ranges_of(upload: _SpanUpload) -> Iterator[_PlannedRange]:
-    """Yields ranges that cover the span without gaps, or none if it has no batch."""
+    """Splits a requested offset range (span) into consecutive smaller ranges for uploading, and yields them. Yields
+    nothing if the span has no batch.
+    """
     span = upload.span
     current = _PlannedRange(upload, span.start_offset, span.start_offset)
     pieces: Iterable[Piece] = upload.snapshot.pieces(span.start_offset, span.end_offset)

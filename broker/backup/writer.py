@@ -1,16 +1,16 @@
 """Appends backup points to the store.
 
 A point is created with a conditional write, which fails if its number is taken. The writer then reads the backup again,
-and continues only if this cluster still owns it (ownership.py). It does the same if the store's id has changed; every
-upload and every point checks that id. An empty store gets a new id, so that the writer also notices when the former
-store comes back. A store that was reset to a snapshot keeps its id, so the writer also checks that the previous point
-exists.
+and continues only if this cluster still owns it (ownership.py). The writer also reads the backup again if the store's
+id has changed; every upload and every point checks that id. An empty store gets a new id, so that the writer also
+notices when the former store comes back. A store that was reset to a snapshot keeps its id, so the writer also checks
+that the previous point exists.
 
 Timestamps of points ignore a jump of the wall clock for up to five minutes, and ages are measured by the monotonic
 clock. If the clock is wrong for longer, or is wrong when the broker starts, points get wrong timestamps. A restore with
 `--at`, and expiry, treat such points as if they had been made when the clock was corrected. If the brokers' clocks
 disagree, the clock of the broker that wrote the newest point is trusted. Time during which the broker was down counts
-towards expiry only after it has run for an hour.
+towards expiry only after the broker has run for an hour.
 """
 
 from __future__ import annotations
@@ -51,9 +51,8 @@ from storage.remote.errors import ObjectExistsError
 from storage.remote.jobs import PutObject
 
 POINTS_PER_FULL: Final = 120
-"""The maximum number of backup points from one full point to the next, and so the most points that a restore reads.
-
-Consolidation of small ranges runs at the same interval.
+"""The maximum number of backup points from one full (non-incremental) point to the next. This is also the most points
+that a restore has to read. Small offset ranges in the backup are merged at the same interval.
 """
 
 
@@ -72,15 +71,15 @@ class PointWriter:
         """The backup id that the last `sync` found in the store, even if that backup belongs to another cluster."""
         self.oldest_ms = -1
         self.is_owner = False
-        """Whether a `sync` has found the backup to be this cluster's. It stays True if another cluster takes the backup
-        over later.
+        """Whether a `sync` has confirmed that this cluster owns the backup. The flag stays True if another cluster
+        takes the backup over later.
         """
         self._in_sync_s = -math.inf
         """When `latest` was last known to be the store's latest point."""
         self._digest = MetadataDigest(self._executor)
         self._replaced: PointHeader | None = None
-        """The last backup point that a restored cluster wrote. It is used while this cluster takes the backup back from
-        the restored cluster.
+        """The last backup point that another cluster wrote, after that cluster was restored from this backup. It is
+        needed while this cluster takes the backup back.
         """
         self._is_prepared = False
         self.on_loss: Callable[[str], None] = lambda problem: None
@@ -107,14 +106,16 @@ class PointWriter:
         """Whether `latest` was recently confirmed to be the store's latest point. Writing a point requires this.
 
         Suppose that `latest` is point 7, and another writer adds point 8. A conditional write of point 8 then fails, as
-        it should. But much later, the other writer's point 8 has expired and been deleted, so the write would wrongly
+        it should. But the other writer's point 8 eventually expires and is deleted. After that, the write would wrongly
         succeed.
         """
         return self._clock.monotonic() - self._in_sync_s < self._context.expiry_period_s
 
     @property
     def is_proof_deleted(self) -> bool:
-        """Whether the metadata log has deleted the record that proves this cluster's ownership of the latest point."""
+        """Whether the metadata record that the latest backup point names has been deleted from the metadata log. That
+        record is this cluster's proof that it owns the backup.
+        """
         return self.latest is not None and self.latest.header.metadata_offset < self._context.metadata_start_offset()
 
     def doubt(self) -> None:
@@ -152,7 +153,7 @@ class PointWriter:
 
     async def prepare_store(self) -> None:
         """Gives the store a backup id, and checks that it supports conditional writes. Must be called before uploads.
-        It is separate from `sync`, which has to work in a full store.
+        This is not part of `sync`, because `sync` must also work when the store is full.
         """
         if self._is_prepared:
             return
@@ -185,7 +186,9 @@ class PointWriter:
         self.draft.needs_full = bool(problem)
 
     async def has_metadata(self, image: MetadataImage) -> bool:
-        """Whether the latest point has the same metadata as `image`, in everything that a restore uses."""
+        """Whether the latest backup point has the same metadata as `image`. Only the metadata that a restore uses is
+        compared.
+        """
         if self.latest is None or self.latest.header.metadata_key in self.draft.lost_keys:
             return False
         return self.latest.header.metadata_digest == await self._digest.of(image)
@@ -225,7 +228,7 @@ class PointWriter:
         is_clean_stop: bool = False,
         only: Collection[PartitionKey] | None = None,
     ) -> PointHeader:
-        """Appends a backup point. Raises RetryError if another writer has taken its number.
+        """Appends a backup point. Raises RetryError if another writer has already written a point with the same number.
 
         All ranges in `partitions` must come from `latest` or `draft`. If `only` is given, all other partitions must be
         unchanged since `latest`.

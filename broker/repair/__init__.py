@@ -6,9 +6,9 @@ marks its damaged offsets as *holes*, and fills them with batches from other bro
 defines the terms, and works on the files. `comparison/` finds replicas that are intact, but have different records.
 
 Damage on one replica must never remove a committed batch from another. That would happen if a damaged leader shortened
-its log, because its followers would do the same. So a damaged log keeps its start and its end, and only refuses to read
-across a hole. The replica stays in the ISR, and no election is needed. The storage layer guarantees all this by itself.
-This package's job is to get the records back.
+its log, because its followers would then truncate their logs too. So a damaged log keeps its start and its end, and
+only refuses to read across a hole. The replica stays in the ISR, and no election is needed. The storage layer
+guarantees all this by itself. This package's job is to get the records back.
 
 Apache Kafka has no counterpart.
 """

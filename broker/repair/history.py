@@ -1,8 +1,8 @@
 """The file that keeps the repair state across restarts: the scrubber's position, recent repairs, the differences
-between replicas, and which replica was chosen to resolve each.
+between replicas, and which replica was chosen to resolve each difference.
 
-If the file is lost, the scrubber starts over and finds the differences again, and earlier repairs no longer count
-towards a failing disk. The operator's choices survive, because the other brokers store them too.
+If the file is lost, the scrubber starts over and finds the differences again, and earlier repairs no longer count as
+signs of a failing disk. The operator's choices survive, because the other brokers store them too.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ class Difference(msgspec.Struct, frozen=True, gc=False):
     """
     search_offsets: dict[int, int] = {}
     """For each other broker's id, the offset at which comparing the rest of the log (up to `search_end`) will resume.
-    The offsets are kept if a new difference interrupts that comparison.
+    These offsets are kept even if that comparison is interrupted because another differing record was found.
     """
 
     @property
@@ -92,7 +92,9 @@ Choices = tuple[Choice, ...]
 
 
 def merge_choices(choices: Iterable[Choice], has_topic: Callable[[Uuid], bool]) -> Choices:
-    """Returns the latest choice of each partition that still exists."""
+    """Returns the latest choice for each partition, leaving out topics that no longer exist. A choice records which
+    replica the operator kept after the replicas had diverged.
+    """
     return tuple({each.key: each for each in sorted(choices) if has_topic(each.topic_id)}.values())
 
 
@@ -103,7 +105,9 @@ class History(msgspec.Struct):
     """The topic, partition and offset at which an unfinished scrub continues, or None."""
     repairs: list[Repair] = []
     skipped: dict[str, str] = {}
-    """The logs that the scrubber could not read completely when it last tried, each with the cause."""
+    """The logs that the scrubber could not read completely in its last attempt, each with the reason for the
+    failure.
+    """
     differences: dict[str, Difference] = {}
     """The known differences between replicas, by partition name."""
     choices: Choices = ()
@@ -137,7 +141,7 @@ class HistoryFile:
             self.content = msgspec.json.decode(data, type=History)
 
     async def store(self) -> bool:
-        """Writes the history to its file, and returns whether that succeeded."""
+        """Writes the repair history to its file, and returns whether that succeeded."""
         lane = self._environment.executor.lane("run-state")
         data = to_json(self.content)
         with suppress(OSError):  # The logs report the disk's trouble.

@@ -1,9 +1,9 @@
 """Checks and repairs the segments of one replica.
 
-In an ordinary log, all replicas have the same batches, so any of them can fill a hole. Replicas of a compacted log
-differ, because each compacts on its own. There, fetched batches fill a hole directly only if they have exactly the size
-of the damaged bytes. Otherwise the closed segments are merged with those of an in-sync replica
-(storage/damage/segment_merge.py).
+In a log without compaction, all replicas have the same batches, so any replica can fill a hole (a range of damaged or
+missing offsets). Replicas of a compacted log differ, because each compacts on its own. In a compacted log, fetched
+batches fill a hole directly only if they have exactly the size of the damaged bytes. Otherwise the closed segments are
+merged with those of an in-sync replica (storage/damage/segment_merge.py).
 
 Disk access runs in a separate lane of the executor, while the log stays in use. Any step can therefore find that the
 log has changed, and raise LogChangedError.
@@ -48,17 +48,21 @@ SYNC_TIMEOUT_S: Final = 30.0
 COMPARED_BATCHES_MAX: Final = 8
 PAUSE_S: Final = 0.2
 STEPS_PER_JOB: Final = 8
-"""The number of verification steps per executor call. One call per megabyte would take a quarter of the CPU time."""
+"""The number of steps of a segment's verification that run in one executor call. With one call per megabyte, the calls
+alone would take a quarter of the CPU time.
+"""
 
 OnRead = Callable[[int], Awaitable[None]]
 OnRepair = Callable[[Replica, Segment, bool], None]
-"""A callback for a repaired segment. Its last argument is True if the disk corrupted bytes, and False for other causes,
-such as a deleted file.
+"""A callback for a repaired segment. The last argument is True if the disk had corrupted bytes. It is False for other
+causes of damage, such as a deleted file.
 """
 
 
 class LogChangedError(Exception):
-    """The log was truncated, moved, compacted or deleted meanwhile, so what was found may no longer hold."""
+    """The log was truncated, moved, compacted or deleted during a check or repair, so the findings so far may be out of
+    date.
+    """
 
 
 class LogRepair:
@@ -78,7 +82,7 @@ class LogRepair:
         """
 
     def _end_of(self, segment: Segment) -> int:
-        """Returns where the segment ends. Raises LogChangedError if it is no longer part of the log."""
+        """Returns the segment's end offset. Raises LogChangedError if the segment is no longer part of the log."""
         log = self._log
         segments = self._log.segments
         number = floor_of(segments, segment.base_offset)
@@ -137,8 +141,8 @@ class LogRepair:
         return self._verifier.report
 
     async def check(self, segment: Segment) -> None:
-        """Verifies a segment, records its holes, rebuilds wrong indexes, and compares suspicious batches with other
-        replicas.
+        """Verifies a segment, and records its holes (ranges of damaged or missing offsets). It also rebuilds indexes
+        that are wrong, and compares suspicious batches with other replicas.
         """
         log = self._log
         report = await self.verify(segment)
@@ -183,8 +187,9 @@ class LogRepair:
             self.difference = error
 
     async def _close(self, segment: Segment) -> None:
-        """Starts a new segment if this is the active one, and syncs the log. If a damaged segment stayed unsynced,
-        recovery after a crash would take the damage for a torn write, and delete all later records."""
+        """Rolls the log if `segment` is the active segment, and syncs the log. If a damaged segment stayed unsynced,
+        recovery after a crash would take the damage for a torn write, and delete all later records.
+        """
         log = self._log
         clock = self._manager.clock
         await self._change(segment, lambda: log.roll(clock.wall_ms()) if segment.is_active else None)
@@ -192,8 +197,8 @@ class LogRepair:
             raise LogChangedError
 
     def _set_holes(self, segment: Segment, holes: Sequence[Defect]) -> None:
-        """Records the segment's damaged or missing offset ranges. If its file has vanished, an empty segment takes its
-        place.
+        """Records the segment's damaged or missing offset ranges. If the segment's file has vanished, an empty segment
+        replaces it.
         """
         log = self._log
         if not holes or holes[0].evidence is not Evidence.LOST_SEGMENT:
@@ -208,7 +213,7 @@ class LogRepair:
         impossible, and are left out.
 
         One batch with an impossible epoch can be explained by damage. Several such batches suggest that the log has
-        diverged, which leaving out their epochs would hide. So their records are first compared with an in-sync
+        diverged, and leaving out their epochs would hide that. So their records are first compared with an in-sync
         replica. Raises OtherRecordsError if the records differ, and NoSourceError if no replica can be compared.
         """
         log = self._log
@@ -259,7 +264,7 @@ class LogRepair:
     async def fill_holes(self, peers: Peers) -> str:
         """Replaces the log's damaged or missing records with those of other replicas.
 
-        Returns the reason why some remain damaged, or an empty string if all were repaired.
+        Returns the reason why some records remain damaged, or an empty string if all were repaired.
         """
         log = self._log
         problem = ""
@@ -279,10 +284,11 @@ class LogRepair:
         return problem
 
     async def _fetch(self, segment: Segment, defect: Defect, peers: Peers, copy: SegmentCopy | None) -> None:
-        """Fetches the batches that belong in the place of the defect, and appends them to `copy`, if one is given.
+        """Fetches the batches for a damaged part of the segment (`defect`) from other replicas, and appends them to
+        `copy`, if one is given.
 
-        Raises NoSourceError if other replicas lack them. Fetching only some of the missing batches counts as success,
-        except in a compacted log.
+        Raises NoSourceError if other replicas lack these batches. Fetching only some of the missing batches counts as
+        success, except in a compacted log.
         """
         log = self._log
         size = 0
@@ -328,8 +334,8 @@ class LogRepair:
     def _is_in_sync(self) -> bool:
         """Whether this replica is in the ISR.
 
-        For a compacted log, that is the only evidence that it has not diverged from other replicas. Leader epochs
-        cannot show it, because compaction hides where they began.
+        For a compacted log, being in the ISR is the only sign that the log has not diverged from other replicas. Leader
+        epochs cannot show that, because compaction hides where each epoch began.
         """
         return self._replica.state.is_leader or self._replica.state.is_follower_in_isr
 
@@ -386,7 +392,9 @@ class LogRepair:
         return bool(inside) and await peers.count_skipping(inside[0]) != 0
 
     async def _merge(self, peers: Peers) -> None:
-        """Repairs a compacted log: rewrites its closed segments with the batches of the best in-sync replicas."""
+        """Repairs a compacted log: rewrites its closed segments with batches from the in-sync replicas that can supply
+        the most records.
+        """
         log = self._log
         holes = self._log.holes
         clean_end = self._log.first_dirty_offset or 0
@@ -423,7 +431,8 @@ class LogRepair:
     def _check_no_difference_before(self, end_offset: int) -> None:
         """Raises NoSourceError if the replicas are known or suspected to have different records below `end_offset`.
 
-        A merge would be unsafe then, because it removes the intact local records that the other replica lacks.
+        Repairing a compacted log by merging it with another replica's would be unsafe then, because the merge removes
+        the intact local records that the other replica lacks.
         """
         offset = self._manager.find_difference(self._replica.topic_partition, self._replica.topic_id)
         if offset is not None and offset < end_offset:
@@ -443,7 +452,9 @@ class LogRepair:
 
     @asynccontextmanager
     async def _replacing(self, segment: Segment) -> AsyncIterator[SegmentCopy]:
-        """Yields an empty copy of the segment for the caller to fill, and then verifies it and swaps it in."""
+        """Yields an empty replacement for the segment, which the caller fills. Afterwards, this verifies the
+        replacement and swaps it into the log.
+        """
         log = self._log
         clock = self._manager.clock
         await self._close(segment)
@@ -474,8 +485,9 @@ class LogRepair:
         await self._store_manifest()
 
     async def restore_producers(self) -> None:
-        """Rebuilds the producer state and the transaction indexes once all holes are filled. If they were derived while
-        the log had holes, they lack the effects of the missing batches."""
+        """Rebuilds the producer state and the transaction indexes once all damaged offset ranges are repaired. If the
+        state and the indexes were derived while the log was damaged, they lack the effects of the missing batches.
+        """
         log = self._log
         offset = self._log.replay_offset
         if offset is None or log.holes:

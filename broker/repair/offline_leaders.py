@@ -1,9 +1,9 @@
-"""Hands over the leadership of a partition whose log is offline here, although its directory works.
+"""Hands over the leadership of a partition whose log is offline here, although the log directory is online.
 
 The controller learns only of failed directories, so it would leave this broker the leader of a log that it cannot
-serve. The broker assigns the replica to Kafka's LOST directory, which every controller respects. It does so only while
-another replica is in sync. Otherwise the result would be an unclean election, or a partition without any leader to
-report the error.
+serve. The broker assigns the replica to Kafka's LOST directory, which every controller respects. The broker does so
+only while another replica is in sync. Otherwise the result would be an unclean election, or a partition without any
+leader that could report the error to clients.
 """
 
 from __future__ import annotations

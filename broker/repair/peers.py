@@ -1,7 +1,7 @@
 """Fetches committed batches from the other replicas of a partition.
 
 A follower's ordinary fetch must go to the leader, but the leader may be the damaged replica. So these fetches carry the
-replica id of Kafka's debugging tools, which any replica answers, also one of Apache Kafka.
+replica id of Kafka's debugging tools, which any replica answers, even a replica on an Apache Kafka broker.
 """
 
 from __future__ import annotations
@@ -33,15 +33,16 @@ class NoSourceError(Exception):
 
 
 class DamagedSourceError(NoSourceError):
-    """The replica that was asked has damage at the same offset."""
+    """The replica from which a repair tried to fetch is damaged at the same offset as the local log."""
 
     def __init__(self) -> None:
         super().__init__("damaged too")
 
 
 class Peers:
-    """Connections to the other replicas of one partition. `ids` are their brokers, and `in_sync` the ones in the
-    ISR."""
+    """Connections to the other replicas of one partition. `ids` lists the brokers of those replicas, and `in_sync`
+    lists the ones that are in the ISR.
+    """
 
     def __init__(self, manager: ReplicaManager, replica: Replica) -> None:
         self._manager = manager
@@ -64,14 +65,14 @@ class Peers:
         self, offset: int, end_offset: int, ids: Sequence[int], *, allows_gaps: bool
     ) -> AsyncIterator[list[RecordBatch] | range]:
         """Fetches the offsets from `offset` to `end_offset` from other replicas, and yields lists of batches. For each
-        part, the brokers in `ids` are asked in order until one has it.
+        part of that range, the brokers in `ids` are asked in order until one has the part.
 
         With `allows_gaps`, offsets that cannot be fetched because of damage on the other brokers are yielded as a
         `range`. Any other failure raises NoSourceError.
 
-        In an ordinary log, an offset is skipped only if all brokers lack it, because one broker may have lost it. In a
-        compacted log, gaps are normal, and batches from several replicas should not be mixed. So the first broker's
-        response is used even if it has gaps. The next broker is asked only where the first has damage.
+        In a log without compaction, an offset is skipped only if all brokers lack it, because one broker may have lost
+        it. In a compacted log, gaps are normal, and batches from several replicas should not be mixed. So the first
+        broker's response is used even if it has gaps. The next broker is asked only where the first has damage.
         """
         is_compacted = self._replica.log.may_have_gaps
         while offset < end_offset:
@@ -121,7 +122,8 @@ class Peers:
         return False
 
     async def count_skipping(self, gap: Defect) -> int | None:
-        """Returns how many other replicas have the same gap, that is, no batch at its first offset.
+        """Returns how many other replicas have the same gap in their offsets as this log. A replica counts if it has no
+        batch at the gap's first offset.
 
         Returns None if any replica fails to respond.
         """
@@ -184,7 +186,9 @@ class Peers:
         return usable
 
     async def find_log_start(self, broker_id: int, known_offset: int, leader_epoch: int) -> int:
-        """Returns another broker's log start offset, by fetching at `known_offset`, which that broker must have."""
+        """Returns another broker's log start offset, taken from the response to a fetch at `known_offset`. That
+        broker's log must contain `known_offset`.
+        """
         return (await self.fetch_partition(broker_id, known_offset, 1, leader_epoch)).log_start_offset
 
     async def _fetch(self, broker_id: int, offset: int, max_bytes: int) -> Buffer:
@@ -193,8 +197,9 @@ class Peers:
     async def fetch_partition(
         self, broker_id: int, offset: int, max_bytes: int, leader_epoch: int = -1
     ) -> FetchResponse.PartitionData:
-        """Sends one Fetch to a broker, within the replication quota. Raises NoSourceError for any error, also if
-        `leader_epoch` is given and the broker is in another epoch."""
+        """Sends one Fetch to a broker, within the replication quota. Raises NoSourceError for any error. If
+        `leader_epoch` is given, it is also an error if the broker is in a different epoch.
+        """
         manager = self._manager
         name = self._replica.topic_partition
         fetchers = manager.fetchers

@@ -1,4 +1,4 @@
-"""Copies the log of a follower again, beside the old one, and swaps the two.
+"""Fetches a fresh copy of a follower's log from the leader, next to the old log, and then swaps the two.
 
 | class                | reason                                                  | the follower   | the old log   |
 |----------------------|---------------------------------------------------------|----------------|---------------|
@@ -35,8 +35,8 @@ logger = logging.getLogger(__name__)
 
 PAUSE_S: Final = 0.2
 JOIN_WAIT_S: Final = 10.0
-"""How long to wait for a follower to join the ISR after its copy has reached the high watermark. If the leader accepts
-its log, it joins within this time.
+"""How long to wait for a follower to join the ISR, after a fresh copy of its log has reached the high watermark. If the
+leader accepts the follower's log, the follower joins within this time.
 """
 
 ReplaceLog = Callable[[Replica, Log, Callable[[], bool]], Awaitable[bool]]
@@ -44,7 +44,7 @@ ReplaceLog = Callable[[Replica, Log, Callable[[], bool]], Awaitable[bool]]
 
 
 class LogRecopy:
-    """One attempt to copy a log from its leader. It is abandoned if the leader epoch changes."""
+    """One attempt to copy a log from its leader. The attempt is abandoned if the leader epoch changes."""
 
     def __init__(self, manager: ReplicaManager, replica: Replica, replace_log: ReplaceLog) -> None:
         self._manager = manager
@@ -61,8 +61,9 @@ class LogRecopy:
         return not self._replica.is_stopped and self._replica.state.leader_epoch == self._leader_epoch
 
     async def run(self) -> bool:
-        """Copies the log, and returns whether it has replaced the old one. After NoSourceError, ApiError, StorageError
-        or OSError, the old log is unchanged."""
+        """Copies the log, and returns whether the copy has replaced the old log. If this raises NoSourceError,
+        ApiError, StorageError or OSError, the old log is unchanged.
+        """
         manager = self._manager
         await self._lane.run(check_space_for_copy, self._old.space, self._old.size_bytes)
         copy = await self._lane.run(manager.directories.begin_copy(self._old, manager.clock.wall_ms()))
@@ -103,7 +104,7 @@ class LogRecopy:
 
     def _is_complete(self, copy: Log, high_watermark: int) -> bool:
         """Whether the copy may replace the old log. Reaching the leader's high watermark is not enough, because a
-        leader that has just started can report one that is too low.
+        leader that has just started can report a high watermark that is too low.
         """
         return copy.log_end_offset >= max(high_watermark, self._removed_end, self._old.log_end_offset)
 

@@ -1,5 +1,6 @@
 """Runs the copies that `barnabas cluster keep-replica` requests, one at a time. A follower replaces its log with a copy
-of the leader's (`recopy.py`). On the leader, the request saves the records that tiered storage lacks, in a stray log.
+of the leader's (`recopy.py`). On the leader, the request creates a stray log with the records that tiered storage
+lacks, so that they are preserved.
 
 The operator's choice is stored, but the progress of a copy is not. After a restart, either the old log or the complete
 copy is in place, and the command repeats its request.
@@ -100,7 +101,9 @@ class RequestedCopies:
         return None
 
     async def copy_requested(self) -> None:
-        """Waits for requests, and runs them. Call this in a loop."""
+        """Waits for the log copies that `barnabas cluster keep-replica` requests, and runs them. Call this in a
+        loop.
+        """
         await self._is_requested.wait()
         self._is_requested.clear()
         self._jobs = {

@@ -1,8 +1,9 @@
-"""Reads all segments of this broker in turn, at a limited rate, and hands those that look wrong to the repair service.
+"""The scrubber: reads all segments of this broker in turn, at a limited rate, and hands those that look damaged to the
+repair service.
 
-Internal topics come first. A pass continues after a restart. A segment that cannot be read is skipped, and its log is
-reported until a later pass has read all of it. The same read gives the digests with which `comparison/` compares the
-replicas.
+Internal topics come first. An unfinished pass over the segments resumes after a restart. A segment that cannot be read
+is skipped, and its log is reported until a later pass has read the whole log. The scrubber's reads also give the
+digests with which `comparison/` compares the replicas.
 """
 
 from __future__ import annotations
@@ -34,7 +35,9 @@ FIRST_DELAY_S: Final = 600.0
 """The delay before the first scrub. A node that has just started has other work, and most test nodes stop sooner."""
 STORE_INTERVAL_S: Final = 60.0
 SEGMENT_COST_BYTES: Final = 64 << 10
-"""The bytes charged to the rate limit for opening a segment, so that thousands of small segments are spread out too."""
+"""The number of bytes that a scrub counts against its rate limit for opening a segment. This way, the reads of
+thousands of small segments are spread out too.
+"""
 ATTEMPTS_MAX: Final = 5
 
 
@@ -52,7 +55,7 @@ class Scrubber:
         config: Callable[[], NodeConfig],
         scrub_metadata: Callable[[], Awaitable[bool]],
     ) -> None:
-        """Creates the scrubber. `scrub_metadata` checks the metadata log, and returns whether it is intact or was
+        """Creates the scrubber. `scrub_metadata` checks the metadata log, and returns whether that log is intact or was
         repaired.
         """
         self._manager = manager
@@ -99,8 +102,8 @@ class Scrubber:
         )
 
     def follow_schedule(self) -> None:
-        """Starts a scheduled scrub if one is due, or cancels it if scrubbing has been disabled. Call this
-        periodically.
+        """Starts a scheduled scrub if one is due. Cancels a running scheduled scrub if scrubbing has been disabled.
+        Call this periodically.
         """
         self._report_skipped()
         history = self._history.content
@@ -116,8 +119,8 @@ class Scrubber:
                 self.start(None)
 
     def start(self, bytes_per_second: int | None) -> None:
-        """Starts a new scrub of all logs at this rate; 0 means no limit. With None, it starts or resumes the scheduled
-        scrub.
+        """Starts a new scrub of all logs at the rate `bytes_per_second`, where 0 means no limit. If the rate is None,
+        starts or resumes the scheduled scrub instead.
         """
         history = self._history.content
         if self._task is not None:
@@ -185,7 +188,9 @@ class Scrubber:
         await comparison.compare_batch()
 
     async def _scrub(self, replica: Replica, offset: int, scrubbed: ScrubbedLog | None) -> bool:
-        """Checks the segments from this offset on, and collects their digests. Returns whether all were read."""
+        """Checks the replica's segments from `offset` on for damage, and collects their digests for the comparison with
+        other replicas. Returns whether all of these segments could be read.
+        """
         from broker.repair.log_repair import LogChangedError, LogRepair  # Most test nodes never need it.
 
         name = str(replica.topic_partition)

@@ -41,17 +41,19 @@ RETRY_MAX_S: Final = 30.0
 ATTEMPTS_AT_ONCE: Final = 4
 READS_PER_SURVEY: Final = 8
 DIFFERENCES_LISTED: Final = 400
-"""The most differences between replicas that a status response lists. More would not fit."""
+"""The most differences between replicas that a status response lists. More would not fit in the response."""
 RECHECK_BYTES_PER_S: Final = 8 << 20
-"""Limits how often a segment is verified again if readers keep reporting it as damaged, in bytes per second."""
+"""The rate in bytes per second that limits how often a segment is verified again while readers keep reporting it as
+damaged. For example, an 80 MiB segment is verified at most every 10 seconds.
+"""
 
 
 @dataclass(slots=True)
 class _Case:
-    """The repair state of one replica, from the first suspicion until nothing is left to check or repair."""
+    """The repair state of one replica, from the first sign of damage until nothing is left to check or repair."""
 
     suspects: set[int] = field(default_factory=set)
-    """The base offsets of the segments to check."""
+    """The base offsets of the segments that may be damaged and must be checked."""
     attempt: asyncio.Task[None] | None = None
     timer: asyncio.TimerHandle | None = None
     failures: int = 0
@@ -62,8 +64,8 @@ class _Case:
 
 
 def _has_impossible_epoch(replica: Replica) -> bool:
-    """Whether a follower's log has a higher leader epoch than the partition itself, so that the leader rejects its
-    fetches.
+    """Whether a follower's log has a leader epoch above the partition's current one. The leader then rejects the
+    follower's fetches.
 
     The cause is either a log from a diverged history, or a damaged epoch field, which no checksum covers.
     """
@@ -71,16 +73,16 @@ def _has_impossible_epoch(replica: Replica) -> bool:
 
 
 def _describe_accepted(log: Log) -> str:
-    """Describes the offset ranges that the log has lost and now continues without. Ranges below the log start offset
-    are left out.
+    """Describes the offset ranges that the log has lost for good, and whose loss has been accepted. Ranges below the
+    log start offset are left out.
     """
     losses = [each for each in log.damage.accepted if log.log_start_offset <= each.end_offset]
     return "; ".join(f"the partition continues without {each}" for each in losses)
 
 
 def _describe_blockage(replica: Replica) -> Blockage:
-    """Returns the facts that `doctor` needs to suggest a remedy for a log's damaged records. They say whether this is
-    the only replica, and up to which offset records would have to be deleted to get rid of the damage.
+    """Returns the facts that `doctor` needs to suggest a remedy for a log's damaged records. One fact is whether this
+    is the only replica. Another is the offset up to which records would have to be deleted to get rid of the damage.
     """
     log = replica.log
     end_offset = log.holes[-1].end_offset
@@ -111,14 +113,16 @@ class RepairService:
         A follower that is still at the same offset in the next survey may be stuck at a damaged batch.
         """
         self._read: dict[TopicPartition, None] = {}
-        """The partitions waiting for a damage check at the offset that was last read from them. The dict is used as an
-        ordered set."""
+        """The partitions that are queued for a damage check at the offset where they were last read. The dict is used
+        as an ordered set.
+        """
         self._gaps: set[tuple[TopicPartition, int]] = set()
         self._missing: dict[str, str] = {}
         self.differences: dict[Replica, int] = {}
         """For each replica, the offset at which a repair found intact records that differ from another replica's. The
-        entry is removed when the `comparison` package takes over tracking the difference. For that, the offset must be
-        readable on both replicas."""
+        entry is removed when the `comparison` package takes over tracking the difference. That happens only when the
+        offset is readable on both replicas.
+        """
         self._is_stopped = False
         self.repairs = 0
         manager.directories.on_suspicion = self._suspect_from_any_thread
@@ -149,7 +153,9 @@ class RepairService:
             self._loop.call_soon_threadsafe(self._suspect, name, base_offset)
 
     def _suspect(self, name: TopicPartition, base_offset: int) -> None:
-        """Schedules a check of a segment that a reader suspects of damage, unless it was checked very recently."""
+        """Schedules a check of a segment that a reader has reported as possibly damaged, unless the segment was checked
+        very recently.
+        """
         replica = self._manager.find(*name)
         if replica is not None and (name, base_offset) not in self._checked_until_s:
             size = sum(each.size for each in replica.log.segments if each.base_offset == base_offset)
@@ -166,7 +172,9 @@ class RepairService:
             case.attempt = self._loop.create_task(self._attempt(replica, case))
 
     async def wait_for_attempts(self) -> int:
-        """Waits until each requested check has been tried. Returns the number of replicas whose checks have failed."""
+        """Waits until each requested check for damage has been attempted. Returns the number of replicas whose checks
+        have failed.
+        """
         # An attempt that `stop` has cancelled stays in its case.
         while not self._is_stopped and (
             attempts := [
@@ -181,9 +189,9 @@ class RepairService:
     async def survey(self) -> None:
         """Looks for replicas that need a check or a repair, and updates the reports. Call this periodically.
 
-        It schedules repairs for the logs in which loading found damage. It also checks the batches at which followers
-        or consumers have stopped. A broker sends batches without verifying them, so a stuck reader may be the only sign
-        of damage.
+        It schedules repairs for the logs that were found damaged when they were loaded. It also checks the batches at
+        which followers or consumers have stopped. A broker sends batches without verifying them, so a stuck reader may
+        be the only sign of damage.
         """
         manager = self._manager
         lagging = set()
@@ -271,7 +279,9 @@ class RepairService:
             replica.storage_failed(error)
 
     async def _repair(self, replica: Replica, case: _Case) -> None:
-        """Checks the suspected segments, and fills the holes. The reason for a failure is left in `case.problem`."""
+        """Checks the replica's possibly damaged segments, and fetches the damaged or missing records from other
+        replicas. The reason for a failure is left in `case.problem`.
+        """
         from broker.repair.log_repair import LogChangedError, LogRepair  # Most nodes never need these.
         from broker.repair.peers import NoSourceError, Peers
         from storage.damage.segment_copy import BadCopyError
@@ -343,8 +353,8 @@ class RepairService:
         repair, this replica may lead again.
 
         Kafka has no request with which a leader resigns from one partition. Instead the broker assigns the replica to
-        the LOST directory, which keeps any controller from making it the leader. It does so only while another replica
-        is in sync; otherwise the partition would get no leader, or an unclean election.
+        the LOST directory, which keeps any controller from making it the leader. The broker does so only while another
+        replica is in sync; otherwise the partition would get no leader, or an unclean election.
         """
         manager = self._manager
         known = manager.registration(replica)

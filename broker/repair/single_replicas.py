@@ -1,4 +1,5 @@
-"""Decides which logs may automatically accept the loss of their first or last segments (storage/damage/lost_ends.py).
+"""Decides which logs may continue automatically after they have lost their first or last segments
+(storage/damage/lost_ends.py).
 
 The loss of a log's last segments is accepted only while the node starts, because committed offsets and transactions may
 refer to those records. The broker's registration then does not list that log as intact (broker/node/run_state.py). So
@@ -23,8 +24,8 @@ def may_accept_loss(topic: str, replicas: tuple[int, ...], node_id: int, *, is_t
     """Whether a log that has lost records may automatically continue without them, with no decision by the operator.
 
     That is allowed only for the sole replica of a partition that is not tiered. In any other case, the records could
-    still exist elsewhere, even on a replica that is down or out of sync. It is never allowed for internal topics,
-    because the cluster would silently forget state.
+    still exist elsewhere, even on a replica that is down or out of sync. Continuing is never allowed for internal
+    topics, because the cluster would silently forget state.
     """
     return replicas == (node_id,) and not is_tiered and topic not in INTERNAL_TOPICS
 
@@ -54,8 +55,8 @@ def select_acceptable(
 
 
 def accept_lost_ends(directories: LogDirectories, lost_ends: Mapping[Log, range], now_ms: int) -> None:
-    """Makes each log continue after its lost offsets. Blocks on the disk, and must run before any replica uses the
-    logs.
+    """Makes each log skip the offsets that it has lost at its end, so that new records get higher offsets. Blocks on
+    the disk, and must run before any replica uses the logs.
     """
     for log, lost in lost_ends.items():
         accept_lost_end(log, lost, now_ms)

@@ -24,19 +24,22 @@ class Content(NamedTuple):
 
 
 class Source(NamedTuple):
-    """A replica that can help with the repair. The fields are in the order in which sources are ranked."""
+    """A replica from which damaged records can be fetched for a repair. Sources are ranked by comparing their fields in
+    order, so the first field matters most.
+    """
 
     records_in_holes: int
     of_log: Content
     broker_id: int
     compacted_holes: list[Defect]
-    """The damaged ranges of the local log that this source has probably compacted, because it has fewer records than
-    offsets there."""
+    """The damaged ranges of the local log that the other replica (this source) has probably compacted. It has fewer
+    records than offsets in these ranges.
+    """
 
 
 async def rank_sources(peers: Peers, log: Log, end_offset: int) -> list[Source]:
-    """Returns the in-sync replicas that can fill at least part of a hole, best first. Raises NoSourceError if there is
-    none.
+    """Returns the in-sync replicas that can supply at least some of the log's damaged or missing records, best first.
+    Raises NoSourceError if there is none.
     """
     sources = []
     problems = []

@@ -7,16 +7,16 @@
     responder.py    reads the local replicas, for this broker and for others
     exchange.py     runs searches with another broker, many in each call
     scrub_pass.py   compares the logs that a pass of the scrubber has read
-    differences.py  stores the differences, checks them again, and compares the rest of a log before one ends
+    differences.py  stores the differences, checks them again, and compares the rest of a log to resolve them
     service.py      compares the replicas that return
 
 Different digests only show where to look. A difference is proven only by two different intact records at the same
-committed offset, so a missing record is never reported as one. Nothing here changes a log.
+committed offset, so a missing record is never reported as a difference. Nothing here changes a log.
 
-The scrubber computes the digests from the reads that it does anyway (`storage/damage/digests.py`). They are sums over
-aligned ranges of offsets, so replicas need not agree on segments or on the width of the ranges. A follower that rejoins
-its leader is compared without a scrub, starting with the last batch that it had before. docs/internals/repair.md lists
-what is not compared.
+The scrubber computes the digests from the reads that it does anyway (`storage/damage/digests.py`). Digests are sums
+over aligned ranges of offsets, so replicas need not agree on segments or on the width of the ranges. A follower that
+rejoins its leader is compared without a scrub, starting with the last batch that it had before it rejoined.
+docs/internals/repair.md lists what is not compared.
 
 Until the operator chooses one replica's records, all code that could destroy either version first asks
 `ReplicaManager.find_difference`. The only exceptions are truncation and the topic's own retention.

@@ -37,13 +37,17 @@ the other broker's id.
 """
 
 CHECKS_AT_ONCE: Final = 20
-"""The most known differences between replicas that one call of `check_some` checks. A check reads up to three batches
-on each replica.
+"""The most known differences between replicas that one call of `check_some` checks again. Checking one difference reads
+up to three batches on each replica.
 """
 SEARCH_BYTES: Final = 32 << 20
-"""About how many bytes one call of `search_some` compares with each broker, before it saves its progress."""
+"""About how many bytes of the logs one call of `search_some` compares with each other broker, before it saves its
+progress.
+"""
 REPORT_VALID_S: Final = 60.0
-"""How long another broker's report of a difference stays valid. The brokers involved repeat it with each check."""
+"""How long another broker's report that replicas have different records stays valid. The brokers with those replicas
+repeat the report each time that they check the difference.
+"""
 
 
 class _Report(NamedTuple):
@@ -67,26 +71,26 @@ class Differences:
         self._pace = pace
         self._own_id = manager.fetchers.settings.broker_id
         self._suspects: dict[Replica, int] = {}
-        """For each replica, an offset at which another broker or a repair has seen differing records. This broker has
-        yet to confirm it.
+        """For each replica, an offset at which another broker or a repair has seen records that differ between
+        replicas. This broker has not confirmed the difference yet.
         """
         self._reports: dict[Replica, _Report] = {}
-        """The differences that other brokers have reported at offsets which this broker no longer has on its local
-        disk, but only in tiered storage.
-
-        This broker cannot compare those offsets itself. It is still affected, because its later records can match only
-        one of the two differing replicas.
+        """The differences between replicas that other brokers have reported, at offsets that this broker has only in
+        tiered storage. This broker cannot compare those offsets itself. Its replica is still affected, because its
+        later records can match only one of the two differing replicas.
         """
         self._checked_epochs: dict[str, int] = {}
-        """The partition epoch at the time when each difference was last checked, by partition name."""
+        """By partition name, the partition epoch at the time when the difference between that partition's replicas was
+        last checked.
+        """
         self._searched_s: dict[str, float] = {}
-        """When `search_some` last worked on each difference, by partition name."""
+        """By partition name, when `search_some` last continued comparing that partition's replicas."""
         self._lock = asyncio.Lock()
         self._is_unsaved = False
 
     @property
     def _stored(self) -> dict[str, Difference]:
-        """The stored differences by partition name, in the order in which they are checked next."""
+        """The stored differences between replicas, by partition name, in the order in which they will be checked."""
         return self._history.content.differences
 
     def _find(self, replica: Replica) -> Difference | None:
@@ -94,7 +98,7 @@ class Differences:
         return known if known is not None and known.topic_id == replica.topic_id else None
 
     def _find_offset(self, replica: Replica | None) -> int | None:
-        """Returns the offset at which the replica is known to differ."""
+        """Returns the offset at which the replica's records are known to differ from another replica's, or None."""
         known = None if replica is None else self._find(replica)
         return None if known is None or known.is_ending else known.offset
 
@@ -118,10 +122,10 @@ class Differences:
                 self._reports[replica] = _Report(offset, self._manager.clock.monotonic() + REPORT_VALID_S)
 
     def mark_removed_records(self, queries: Sequence[Query], results: Sequence[Result]) -> list[Result]:
-        """Returns `results`, with `RemovedRecord` for each record that was known to differ from another replica's, but
-        that retention or compaction has since removed here.
+        """Returns a copy of `results`, which has this broker's answer to each of the `queries`.
 
-        `results` has this broker's answer to each of the `queries`.
+        An answer is replaced with `RemovedRecord` if its record was known to differ from another replica's, and
+        retention or compaction has since removed that record here.
         """
         find = self._manager.find_by_id
         return [
@@ -134,8 +138,8 @@ class Differences:
     async def note_copy(self, topic_id: Uuid, partition: int) -> None:
         """Records that this replica's log has been replaced with a copy of the leader's.
 
-        The partition's known difference counts as resolved only after the rest of the log has been compared with the
-        other replicas.
+        If the old log was known to differ from another replica, that difference counts as resolved only after the rest
+        of the log has been compared with the other replicas.
         """
         async with self._lock:
             replica = self._manager.find_by_id(topic_id, partition)
@@ -155,7 +159,8 @@ class Differences:
         history.choices = choices
 
     async def add(self, proofs: Proofs) -> None:
-        """Stores newly proven differences, and asks the remaining replicas for their records at those offsets.
+        """Stores newly proven differences between two replicas. It also asks each partition's remaining replicas for
+        their records at the differing offset.
 
         If a partition already has a stored difference, the new one does not replace it, because the old one may involve
         a broker that is unreachable now.
@@ -174,7 +179,9 @@ class Differences:
         await self._save()
 
     async def check_some(self) -> None:
-        """Checks a limited number of the known and the suspected differences again. Call this periodically."""
+        """Checks a limited number of the known and suspected differences between replicas again. Call this
+        periodically.
+        """
         now_s = self._manager.clock.monotonic()
         self._reports = {replica: each for replica, each in self._reports.items() if now_s < each.until_s}
         if not (self._stored or self._suspects or self._is_unsaved):
@@ -213,8 +220,8 @@ class Differences:
         return -1 if replica is None else replica.state.partition_epoch
 
     def _is_replica_gone(self, known: Difference) -> bool:
-        """Whether this broker has deleted the replica to which the difference belongs. A replica that is offline or not
-        loaded yet is not deleted.
+        """Whether this broker has deleted its replica of the partition whose replicas differ (`known`). A replica that
+        is offline or not loaded yet does not count as deleted.
         """
         manager, name = self._manager, TopicPartition(known.topic, known.partition)
         if manager.find(*name) is not None:
@@ -235,8 +242,8 @@ class Differences:
     async def _check(self, due: Mapping[Replica, Difference]) -> None:
         """Reads the record at each difference's offset from all replicas, and updates the stored hashes.
 
-        If the records no longer differ, it starts the comparison of the rest of the log, after which the difference is
-        resolved.
+        If the records no longer differ, this starts comparing the rest of the log. The difference counts as resolved
+        only after that comparison.
         """
         if not due:
             return
@@ -283,7 +290,7 @@ class Differences:
         self._set(replace(known, search_end=replica.log.log_end_offset, search_offsets=offsets))
 
     async def search_some(self) -> None:
-        """Does the next part of the final comparison for differences that seem resolved. Call this periodically.
+        """Continues comparing the logs of replicas that used to differ, and now seem to match. Call this periodically.
 
         When two replicas match again at the offset where they differed, they may still differ at a later offset. So the
         rest of their logs is compared before the difference is removed.
@@ -339,8 +346,8 @@ class Differences:
         self._searched_s.pop(difference.name, None)
 
     async def _save(self) -> None:
-        """Writes changed differences to the history file. A failed write, as on a full disk, is retried at the next
-        check.
+        """Writes the known differences between replicas to the history file, if they have changed. A write that fails,
+        for example on a full disk, is retried at the next check.
         """
         if self._is_unsaved:
             self._on_change()
@@ -350,8 +357,8 @@ class Differences:
 def _find_rest(replica: Replica, ending: Difference, broker_id: int) -> range:
     """Returns the offsets that must still be compared with broker `broker_id` before a difference counts as resolved.
 
-    `ending` is the difference; the records at its offset match again. The range is empty for a broker that received its
-    replica only after this final comparison began.
+    `ending` is a known difference between replicas, whose records at the differing offset now match again. The range is
+    empty if the broker got its replica only after the comparison of the rest of the log began.
     """
     if ending.search_end is None or broker_id not in ending.search_offsets:
         return range(0)

@@ -1,4 +1,4 @@
-"""Runs the comparisons of many replicas with one other broker, over one connection."""
+"""Compares many of this broker's replicas with the replicas on one other broker, over a single connection."""
 
 from __future__ import annotations
 
@@ -97,8 +97,8 @@ class Exchange:
         """Answers the queries from the local replicas, and returns one result per query.
 
         `others` has the other broker's results for the same queries. Each local read stops at the offset where the
-        other broker's read stopped, so that the two results are comparable. Where the other broker returned no data,
-        its result is returned in place of a local one.
+        other broker's read stopped, so that the two results are comparable. If the other broker returned no data for a
+        query, nothing is read locally, and the other broker's result is returned instead.
         """
         wanted = {
             number: replace(query, end_offset=other.end_offset)

@@ -1,7 +1,8 @@
 """The messages with which one broker asks another for digests and record hashes, in the private API (`backup_api.py`).
 
 Brokers of different releases exchange them during an upgrade. So new fields may only be added at the end, and need
-defaults. That also holds for the results from `storage/damage/`, whose hashes must never change.
+defaults. That also holds for the result types defined in `storage/damage/`, and the way their hashes are computed must
+never change.
 """
 
 from __future__ import annotations
@@ -22,11 +23,13 @@ _Offset: TypeAlias = Annotated[int, msgspec.Meta(ge=0, le=2**63 - 1)]
 
 class QueryKind(IntEnum):
     KEPT_DIGESTS = 0
-    """Asks for the digests from the scrubber's last pass, which needs no disk read."""
+    """Asks for the digests of the log that the broker's last scrub computed. Answering needs no disk read."""
     DIGEST = 1
     RECORDS = 2
     DIFFERENT_RECORD = 3
-    """Asks for the record at an offset where the caller has found a difference. The other broker then checks it too."""
+    """Asks for the record at an offset where the caller has found that replicas differ. The receiving broker then
+    checks that offset for a difference too.
+    """
 
 
 class Query(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -46,8 +49,8 @@ class CompareReplicas(msgspec.Struct, frozen=True, tag=True, omit_defaults=True)
     scrub_rate: int | None = None
     """The rate in bytes per second of the caller's scrub, if a user requested that scrub. None for a scheduled scrub.
 
-    If the receiving broker is scrubbing at the same rate, it assumes that one command started both scrubs. It then
-    answers `TryLater` until its own digests are ready.
+    If the receiving broker is scrubbing at the same rate, it assumes that one command started both scrubs. The
+    receiving broker then answers `TryLater` until its own digests are ready.
     """
 
 
@@ -69,21 +72,21 @@ TEMPORARY_OMISSIONS: Final = frozenset({Omission.UNREACHABLE, Omission.NOT_IN_SY
 
 
 class NotInSync(msgspec.Struct, frozen=True, array_like=True, tag="not in sync", gc=False):
-    """The result of a query if the replica cannot be compared: it does not exist, is in another leader epoch, or may
-    still be truncated.
+    """The answer to a comparison query if the replica cannot be compared. The replica either does not exist, is in
+    another leader epoch, or may still be truncated.
     """
 
 
 class TryLater(msgspec.Struct, frozen=True, array_like=True, tag="later", gc=False):
-    """The result for a query to repeat later: the call has reached its read limit, or a running scrub will soon have
-    the digests.
+    """The answer to a comparison query that the caller should repeat later. Either the broker has read as many bytes as
+    one call allows, or a running scrub will soon have the requested digests.
     """
 
 
 class Bounds(msgspec.Struct, frozen=True, array_like=True, tag="bounds", gc=False):
-    """The range of offsets that a replica can compare.
+    """The range of offsets in which a replica can be compared with other replicas.
 
-    A broker returns this for a query that starts outside that range.
+    A broker returns this as the answer to a query that starts outside that range.
     """
 
     start_offset: int
@@ -92,15 +95,15 @@ class Bounds(msgspec.Struct, frozen=True, array_like=True, tag="bounds", gc=Fals
 
 
 class RemovedRecord(msgspec.Struct, frozen=True, array_like=True, tag="removed", gc=False):
-    """The result of a query for a record that differed from another replica's, and that retention or compaction has
-    since removed.
+    """The answer to a comparison query for a record that retention or compaction has removed, if that record was known
+    to differ from another replica's.
     """
 
 
 class KeptDigests(msgspec.Struct, frozen=True, array_like=True, tag="kept", gc=False):
     start_offset: int
     clean_offset: int
-    """The offset up to which the log is compacted, or 0."""
+    """The offset up to which the log has been compacted, or 0 if it has not been compacted."""
     digests: LogDigests | None
 
 

@@ -30,11 +30,13 @@ from storage.damage.range_reader import RangeDigest, RangeRecords, read_digest, 
 from storage.log import Log
 
 RANGE_BYTES: Final = 4 << 20
-"""The most bytes that a broker reads to answer one query. The asking broker may read four times as much of its own log,
-so that it can reach the same end offset.
+"""The most bytes of its log that a broker reads to answer another broker's comparison query. The asking broker may read
+four times as much of its own log, so that its read can reach the same end offset.
 """
 CALL_BYTES: Final = 16 << 20
-"""The most bytes read for one call. The remaining queries get `TryLater`."""
+"""The most bytes that a broker reads to answer one comparison call, which can hold many queries. The remaining queries
+are answered with `TryLater`.
+"""
 QUERY_COST_BYTES: Final = 16 << 10
 RECORD_COST_BYTES: Final = 1 << 10
 
@@ -152,8 +154,8 @@ class Responder:
     def _check_unchanged(self, read: _DiskRead, result: Result, *, is_own: bool) -> Result:
         """Returns `result`, which was just read from disk, if it is still valid.
 
-        An election, a truncation or a deletion during the read invalidates it. The caller then gets `NotInSync`, or the
-        log's new `Bounds`.
+        An election, a truncation or a deletion during the read invalidates the result. This method then returns
+        `NotInSync`, or the log's new `Bounds`.
         """
         found = self._find(read.query, is_own=is_own)
         if found is None or found[0] is not read.log or read.log.truncations != read.truncations:

@@ -14,7 +14,9 @@ from storage.damage.range_reader import RangeRecords, RecordHash
 class ReplicaFacts(NamedTuple):
     leader_epoch: int
     has_matched_leader: bool
-    """Whether the replica is the leader, or the current leader has accepted its log without further truncation."""
+    """Whether the replica is known not to have diverged. That is so if it is the leader, or if the current leader has
+    accepted its fetch without asking for more truncation.
+    """
     is_in_isr: bool
     high_watermark: int
     log_end_offset: int
@@ -30,7 +32,9 @@ class DigestComparison(NamedTuple):
     equal_bytes: int
     different: list[range]
     unknown: list[range]
-    """The offset ranges that cannot be compared, because the replicas have no digests with the same boundaries."""
+    """The offset ranges that cannot be compared, because the two replicas' digests cover ranges with different
+    boundaries there.
+    """
     unknown_bytes: int
     """An upper bound for the size of the `unknown` ranges."""
 
@@ -40,11 +44,11 @@ def find_comparable_end(replica: ReplicaFacts, leader_epoch: int, committed_end:
     if the replica may legitimately differ from that leader.
 
     For a replica in the ISR, the result is its high watermark. If the leader has accepted the replica's log, the result
-    can be as high as `committed_end`, the committed offset that the caller knows. That helps because followers learn
-    the high watermark late.
+    can be as high as `committed_end`, the committed offset that the caller knows. This lets more records be compared,
+    because followers learn the high watermark late.
 
-    Any other replica gets None. Even its committed records may have been replaced by an unclean election or a data
-    loss.
+    For any other replica, the result is None. Even its committed records may have been replaced by an unclean election
+    or a data loss.
     """
     if replica.leader_epoch != leader_epoch:
         return None
@@ -93,12 +97,12 @@ def find_proof(own: Sequence[RecordHash], other: Sequence[RecordHash]) -> Proof 
 def update_hashes(
     known: Mapping[int, int], replicas: Collection[int], offset: int, results: Mapping[int, Result]
 ) -> dict[int, int]:
-    """Returns each broker's record hash at the offset where replicas differ, by broker id. It is `known`, updated with
-    the new `results`.
+    """Returns each broker's record hash at the offset where replicas differ, by broker id. The dictionary is a copy of
+    `known`, updated with the new `results`.
 
-    A broker's hash is replaced if the broker now returns another record. It is dropped if the broker has no record
-    there, or is no longer in `replicas`. The exception is a record that retention or compaction has removed: its hash
-    is kept until the record is removed on all brokers.
+    A broker's hash is replaced if the broker now returns another record. The hash is dropped if the broker has no
+    record there, or is no longer in `replicas`. But if retention or compaction has removed the record, its hash is kept
+    until the record is removed on all brokers.
     """
     hashes = dict(known)
     for broker_id, result in results.items():
@@ -116,8 +120,8 @@ def mark_removed(result: Result, offset: int, own_difference: int | None) -> Res
     """Returns `RemovedRecord` if a replica used to have a differing record at `offset`, and `result` shows that this
     record is gone. Otherwise returns `result`.
 
-    `own_difference` is the offset at which the replica is known to differ, or None. Only there is it certain that the
-    replica once had a record. At another offset, a freshly copied log may never have had one.
+    `own_difference` is the offset at which the replica is known to differ, or None. The replica is only known to have
+    had a record at that one offset. At another offset, a freshly copied log may never have had one.
     """
     is_truncated = isinstance(result, Bounds) and offset >= result.log_end_offset
     is_removed = offset == own_difference and _lacks_offset(result, offset) and not is_truncated
@@ -134,6 +138,7 @@ def is_difference(hashes: Mapping[int, int], own_id: int) -> bool:
     """Whether the brokers have different records, and this broker has one of them. `hashes` maps each broker id to the
     hash of its record.
 
-    A broker does not report a difference between two other brokers, because it could not recheck it.
+    A broker does not report a difference between two other brokers, because it could not check that difference again
+    later.
     """
     return own_id in hashes and len(set(hashes.values())) > 1

@@ -2,8 +2,8 @@
 
 Each broker has digests from its own scrub, so comparing equal logs needs no extra read. A scrub that a user requested
 waits for the scrubs that the same command started on other brokers. Ranges for which the other broker has no digests
-are then read again. A scheduled scrub rereads only short ranges at the ends of a log. Longer ones are compared when the
-other broker scrubs them.
+are then read again. A scheduled scrub rereads only short ranges at the ends of a log. Longer ranges are compared when
+the other broker scrubs them.
 """
 
 from __future__ import annotations
@@ -42,7 +42,9 @@ BATCH_BYTES: Final = 256 << 20
 SMALL_END_BYTES: Final = 4 * RANGE_BYTES_MIN
 SMALL_END_SHARE: Final = 1 / 12
 START_SPREAD_S: Final = 2.0
-"""The time within which one command is expected to start the scrubs of all brokers."""
+"""The expected maximum time between the starts of different brokers' scrubs, when one command requests them all. A
+requested scrub accepts another broker's digests only if they are at most this much older than its own start.
+"""
 WAIT_MAX_S: Final = 600.0
 POLL_S: Final = 0.02
 POLL_MAX_S: Final = 0.5
@@ -139,7 +141,7 @@ class PassComparison:
         return any(each.unread_bytes for each in self._waiting)
 
     async def compare_batch(self) -> None:
-        """Compares the logs that were read since the last call."""
+        """Compares the logs that the scrubber has read since the last call with their other replicas."""
         batch, self._waiting, self._waiting_bytes = self._waiting, [], 0
         by_broker = defaultdict(list)
         for scrubbed in batch:
@@ -164,7 +166,9 @@ class PassComparison:
         await self._differences.add(proofs)
 
     def _list_peers(self, replica: Replica) -> dict[int, bool]:
-        """Returns the brokers of the other replicas, each with whether it is in the ISR."""
+        """Returns the ids of the brokers with the partition's other replicas. Each id maps to whether that broker is in
+        the ISR.
+        """
         known = self._manager.registration(replica)
         own_id = self._manager.fetchers.settings.broker_id
         return {} if known is None else {each: each in known.isr for each in known.replicas if each != own_id}
@@ -207,8 +211,8 @@ class PassComparison:
             attempts += 1
 
     def _plan(self, scrubbed: ScrubbedLog, other: Result) -> Search:
-        """Compares a log's digests with another broker's, and returns a search over the ranges that must be read
-        again.
+        """Compares a log's digests with another broker's digests. Returns a search for a differing record, which covers
+        the offset ranges that must be read again.
         """
         if not isinstance(other, KeptDigests):
             return _omit(Omission.NOT_IN_SYNC)

@@ -1,7 +1,8 @@
-"""Narrows ranges of one log down to the first offset with different records. Pure: `exchange.py` does the reading.
+"""Searches offset ranges of a log for the first offset at which two replicas have different records. Pure:
+`exchange.py` does the reading.
 
-Both sides read a range again, and send its digest. A range with different digests is halved until it is small, and then
-compared record by record.
+Both brokers read a range again, and compute its digest. A range with different digests is halved until it is small, and
+then compared record by record.
 """
 
 from __future__ import annotations
@@ -15,8 +16,8 @@ from storage.damage.range_reader import RangeDigest, RangeRecords, UnreadableRan
 
 SMALL_RANGE_BYTES: Final = 16 << 10
 MISMATCHES_MAX: Final = 512
-"""The number of digest mismatches after which a search gives up, if none of them has led to a differing record.
-Replicas that were compacted differently have mismatches everywhere, which prove nothing.
+"""The number of digest mismatches after which the comparison of two replicas gives up, unless it has found a differing
+record. Replicas that were compacted differently have mismatches everywhere, and those mismatches prove nothing.
 """
 FIRST_STEP_BACK: Final = 64
 
@@ -29,7 +30,7 @@ class Read(NamedTuple):
 
 class Search:
     def __init__(self, ranges: Iterable[range], *, goes_back: bool = False, max_bytes: int | None = None) -> None:
-        """Creates a search for a differing record in the offset ranges.
+        """Creates a search of the offset `ranges` for a record that differs between two replicas.
 
         With `goes_back`, finding a differing record makes the search continue backwards, to find where the difference
         begins. The search stops early once `max_bytes` of batches have been found equal.
@@ -55,7 +56,7 @@ class Search:
     def find_next_offset(self, wanted: range, searched_end: int) -> int | None:
         """Returns the offset at which the next search must continue, or None if all of `wanted` has been compared.
 
-        Comparing the range `wanted` can take several searches. This one was asked to cover the offsets below
+        Comparing the range `wanted` can take several searches. This search was asked to cover the offsets below
         `searched_end`.
         """
         if self.proof is not None:

@@ -81,7 +81,9 @@ class ComparisonService:
         return PassComparison(self._manager, self.responder, self.differences, pace, requested_rate, interval_s)
 
     async def check_differences(self) -> None:
-        """Checks some known differences again, along with those that repairs have noticed. Call this periodically."""
+        """Checks some of the known differences between replicas again, including those that a repair has noticed. Call
+        this periodically.
+        """
         for replica, offset in self._repairs.differences.items():
             self.differences.suspect(replica, offset)
         await self.differences.check_some()
@@ -90,8 +92,8 @@ class ComparisonService:
         """Checks that followers which have rejoined their leader have the same records as the leader. Call this
         periodically.
 
-        It compares the last batch that each follower had before it rejoined, once that batch is committed. If the two
-        logs have diverged, that batch is the most likely to differ.
+        Only one batch is compared: the last one that the follower had before it rejoined. The comparison waits until
+        that batch is committed. If the two logs have diverged, that batch is the most likely to differ.
         """
         returned, clock = self._manager.fetchers.returned_followers, self._manager.clock
         if not returned or clock.monotonic() < self._retry_s:
@@ -126,8 +128,8 @@ class ComparisonService:
         return state.leader_id if state.leader_id >= 0 else None
 
     async def _compare_last_batches(self, broker_id: int, replicas: Sequence[Replica]) -> bool:
-        """Compares replicas that have rejoined their leader with the replicas on broker `broker_id`. For each, only one
-        batch is compared: the last one that it had before it rejoined.
+        """Compares replicas that have rejoined their leader with the replicas on broker `broker_id`. Only one batch per
+        replica is compared: the last batch that the replica had before it rejoined.
 
         Returns False if some comparisons must be retried.
         """
