@@ -2,6 +2,7 @@
 `runs.py` first, then `share_partition.py`.
 
 `runs.py`, `in_flight.py` and `acquisition.py` are the pure state machine of one share partition. `share_partition.py`
-does its I/O: it reads the log, writes to the share coordinator and keeps the timer. `manager.py` has the share
-partitions and sessions of a broker. The node imports only `sharing.py` and `context.py`; the rest loads on first use.
+does the state machine's I/O: it reads the log, writes to the share coordinator and keeps the timer. `manager.py` has
+the share partitions and sessions of a broker. The node imports only `sharing.py` and `context.py`; the rest loads on
+first use.
 """

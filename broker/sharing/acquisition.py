@@ -2,21 +2,22 @@
 
 A fetch takes three steps. `next_range` names the offsets to look for, the caller finds their batches in the log, and
 `acquire` delivers them. Records that are due for redelivery come first. New records follow, up to the limit on record
-locks. Unless the member asks for a strict limit, whole batches are delivered, so both limits can be exceeded by one
-batch.
+locks. Unless the member asks for a strict limit, whole batches are delivered, so both the member's record limit and the
+limit on locks can be exceeded by one batch.
 
 An offset without a record is a gap (`record_gaps.py`). It is archived before any delivery, and no limit counts it.
 
-Postponed records must not hold up the others. So in a group with a redelivery backoff or a delivery delay, the limit on
-locks counts only the records that are available now, acquired or being archived. Kafka counts all offsets from the
-start offset on.
+Records that are postponed by a backoff or a delay must not block other records. So in a group with a redelivery backoff
+or a delivery delay, the limit on locks counts only the records that are available now, are acquired, or are being
+archived. Kafka counts all offsets from the start offset on.
 
 Records that fail repeatedly are redelivered in ever smaller portions, and one at a time on their last attempt. So a
 record that crashes its consumers does not cause its neighbours to be archived too. Counterpart: SharePartition.acquire;
 KIP-932, KIP-1206.
 
-A delivery delay compares the newest timestamp of a batch with the leader's clock. A partition tracks up to 10,000
-ranges of records in different states. At that limit, it delivers no new records until the oldest are finished.
+A delivery delay is counted from the newest timestamp in a batch, by the leader's clock. A partition tracks up to 10,000
+ranges of records in different states. At that limit, the partition delivers no new records until the oldest records are
+finished.
 """
 
 from __future__ import annotations
@@ -32,15 +33,15 @@ from broker.sharing.settings import ShareSettings
 RUNS_MAX: Final = 10_000
 """The most runs (offset ranges with one delivery state) that a share partition tracks.
 
-It applies to groups with a redelivery backoff or a delivery delay. In other groups, the limit on record locks already
-bounds the memory and the stored state.
+The limit applies to groups with a redelivery backoff or a delivery delay. In other groups, the limit on record locks
+already bounds the memory and the stored state.
 """
 _BATCH: Final = attrgetter("batch")
 _THROTTLED_COUNT_MIN: Final = 2
 
 
 class AcquireParams(NamedTuple):
-    """The member that sends a ShareFetch, and its options for acquiring records."""
+    """The share group member that has sent a ShareFetch, and that request's options for acquiring records."""
 
     member_id: str
     batch_size: int
@@ -76,7 +77,7 @@ class LogBatch(NamedTuple):
 
 def capacity_of(runs: Runs, settings: ShareSettings) -> int:
     """Returns how many more records may be acquired before the limit on record locks is reached. The result is negative
-    if a whole batch has exceeded the limit.
+    if the limit was exceeded in order to deliver a whole batch.
     """
     if not settings.postpones_records:
         return settings.max_record_locks - (runs.end_offset - runs.start_offset - runs.empty_count)
@@ -86,7 +87,9 @@ def capacity_of(runs: Runs, settings: ShareSettings) -> int:
 
 
 def next_offset(runs: Runs, settings: ShareSettings) -> int | None:
-    """Returns the first offset that can be acquired, or None if the limit on record locks allows none."""
+    """Returns the first offset that a member can acquire. Returns None if no record is waiting for redelivery, and the
+    limit on record locks allows no new records.
+    """
     for run in runs.available:
         if run.is_free:
             return run.first_offset
@@ -116,7 +119,8 @@ def next_range(runs: Runs, max_records: int, settings: ShareSettings) -> Acquire
 
 
 def skip(runs: Runs, first_offset: int, last_offset: int) -> None:
-    """Archives offsets that have nothing to deliver, because of compaction, a marker or an aborted transaction.
+    """Archives offsets that have nothing to deliver, because of compaction, a transaction marker or an aborted
+    transaction.
 
     This change is not written to the share coordinator, because the next leader finds the same gaps in its own log.
     """
@@ -158,7 +162,7 @@ def acquire(
 
 
 def _postpone_young(runs: Runs, batches: Sequence[LogBatch], delay_ms: int, now_s: float, now_ms: int) -> None:
-    """Postpones the delivery of each batch whose newest record is younger than `delay_ms`.
+    """Postpones the delivery of each record batch whose newest record is younger than `delay_ms`.
 
     The age is checked again when the batch is due, so a change of the clock cannot cause an early delivery.
     """
@@ -201,8 +205,8 @@ def _choose(
 
 
 def _throttled_size(free: Sequence[Run], throttled_count: int, delivery_count_limit: int) -> int:
-    """Returns how many records of a repeatedly failed batch are delivered together. Each further attempt halves the
-    number.
+    """Returns how many records to redeliver together from a batch whose delivery has failed repeatedly. Each further
+    attempt halves the number.
     """
     attempts = next(run.delivery_count for run in free if run.delivery_count >= throttled_count)
     most = max(1, len(free[0].batch) >> (attempts - throttled_count + 1))

@@ -1,4 +1,5 @@
-"""Finds the whole batches that contain a given range of offsets, by reading batch headers. It works on any thread.
+"""Finds the whole batches that contain a given range of offsets, by reading batch headers. The functions may run on any
+thread.
 
 An ordinary fetch may end within a batch, but a share fetch has to know exactly which offsets it delivers. Counterpart:
 ShareFetchUtils.maybeSliceFetchRecords, SharePartition.fetchAbortedTransactionRecordBatches.
@@ -41,8 +42,8 @@ _OLD_CODEC: Final = Struct(">17xb")
 _CODEC_MASK: Final = 0x07
 _CHUNK_BYTES: Final = 16 * 1024
 _SMALL_BATCH_BYTES: Final = 2048
-"""If batches are smaller than this, the search reads a large block with many headers, instead of one header at a
-time.
+"""If record batches are smaller than this, the search for batches reads a large block that holds many batch headers,
+instead of one header at a time.
 """
 
 
@@ -55,7 +56,9 @@ class BatchQuery(NamedTuple):
 
 class FoundBatches(NamedTuple):
     first_offset: int
-    """The first searched offset that still exists in the log. Compaction has removed any searched offsets before it."""
+    """The first requested offset that still exists in the log. Any requested offsets before it have been removed by
+    compaction.
+    """
     file: File | RemoteRecords | None
     batches: list[LogBatch]
     gaps: list[range]
@@ -69,8 +72,8 @@ def readable_end(log: Log, is_read_committed: bool) -> int:
 
 
 def find_batches(log: Log, search: BatchQuery, end_offset: int, finder: GapFinder, wait: bool) -> FoundBatches:
-    """Finds the batches of one segment that hold the requested offsets, and their gaps. The first batch may exceed
-    `max_bytes`. Raises the same errors as `Log.read`.
+    """Finds the batches of one segment that hold the requested offsets. It also finds their gaps: the offsets that have
+    no record to deliver. The first batch may exceed `max_bytes`. Raises the same errors as `Log.read`.
     """
     found = log.read(search.first_offset, search.max_bytes, max_offset=end_offset, wait=wait)
     if found.file is None:
@@ -95,8 +98,8 @@ def find_batches(log: Log, search: BatchQuery, end_offset: int, finder: GapFinde
 
 
 def find_remote_batches(records: RemoteRecords, search: BatchQuery, end_offset: int, finder: GapFinder) -> FoundBatches:
-    """Finds the batches with the requested offsets, and their gaps, in records that were read from remote storage up to
-    `end_offset`. Blocks on the disk.
+    """Finds the batches that hold the requested offsets, in `records` that were read from remote storage up to
+    `end_offset`. It also finds their gaps: the offsets that have no record to deliver. Blocks on the disk.
     """
     try:
         batches = _read_headers(records.pread, 0, records.size, search)

@@ -32,6 +32,8 @@ class SharingContext:
     controller: ForwardingChannel
     endpoint_of: Callable[[int], Endpoint | None]
     connect: Callable[[Endpoint], Peer]
-    """Connects to another broker. With `controller` and `endpoint_of`, it is used only for dead letter topics."""
+    """A function that connects to another broker. Like `controller` and `endpoint_of`, it is used only for dead letter
+    topics.
+    """
     refusals: RefusalTable
     counters: ShareCounters = field(default_factory=ShareCounters)

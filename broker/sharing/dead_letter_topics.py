@@ -1,4 +1,5 @@
-"""Checks whether a group may use a dead letter topic, creates the topic, and sends batches to its leader.
+"""Checks whether a share group may use a dead letter topic, creates the topic, and sends batches to the leaders of its
+partitions.
 
 `config/dead_letters.py` has the rules. Counterpart: ShareGroupDLQStateManager, ShareGroupDLQMetadataCacheHelper.
 """

@@ -4,13 +4,13 @@ Each archived record produces a *dead letter*: a record whose headers give its o
 are copied if the group is configured for that. Dead letters from partition P go to partition P modulo the dead letter
 topic's partition count. They are written at least once, with acks=all.
 
-No dead letter is written for an offset that the log shows to have no record, such as a compacted one. A record that
+No dead letter is written if the log shows that the offset has no record, for example after compaction. A record that
 retention has deleted does get a dead letter.
 
 While the dead letter topic is unavailable, the records stay in flight and the write is retried. If the topic rejects a
 batch, its dead letters are written one by one. A record is archived without a dead letter only if the group may not use
-the topic, or if the topic rejects that dead letter. A metric counts these records, and the broker logs the reason.
-Counterpart: ShareGroupDLQStateManager.
+the topic, or if the topic rejects that dead letter. A metric counts the records without a dead letter, and the broker
+logs the reason. Counterpart: ShareGroupDLQStateManager.
 """
 
 from __future__ import annotations
@@ -59,8 +59,8 @@ class _Job(NamedTuple):
 
 
 class DeadLetterWriter:
-    """Writes dead letters, with one task for each share partition that has some pending. The limit on record locks
-    bounds their number.
+    """Writes records to dead letter topics. It runs one task for each share partition that has pending dead letters.
+    The limit on record locks bounds the number of pending dead letters.
     """
 
     def __init__(self, context: SharingContext) -> None:
@@ -145,8 +145,8 @@ class DeadLetterWriter:
 async def _find_gaps(source: SharePartition, offsets: Sequence[int]) -> set[int]:
     """Returns which of the sorted offsets have no record, and so need no dead letter.
 
-    Compaction may have removed a record after its delivery, and Kafka and older releases also deliver gaps. Where the
-    log cannot be read, each offset counts as a record.
+    Compaction may have removed a record after its delivery, and Kafka and older releases also deliver offsets that have
+    no record. Where the log cannot be read, each offset is assumed to have a record.
     """
     log, is_read_committed = source.replica.log, source.group.settings.is_read_committed
     gaps: set[int] = set()
@@ -184,8 +184,8 @@ def _build_batch(
     destination: Destination,
     now_ms: int,
 ) -> tuple[RecordsBuilder, int]:
-    """Packs as many dead letters as fit into one batch. Returns the batch's builder, and the number of its dead letters
-    that lack the original value.
+    """Packs as many dead letters as fit into one batch. Returns the batch's builder, and the number of packed dead
+    letters that lack the original value.
 
     In `letters`, each dead letter is paired with the original record, with a string that says why the original is
     missing, or with None if the group does not copy records.

@@ -14,9 +14,11 @@ from protocol.extensions.refusals import RefusalKey, RefusalKind
 class FailedJobs(NamedTuple):
     size: int
     are_dropped: bool
-    """Whether the records are dropped: they have reached the delivery limit, and there is no dead letter topic."""
+    """Whether the failed records are dropped for good, because they have reached the delivery limit and the group has
+    no dead letter topic.
+    """
     follow_success: bool
-    """Whether a record of the partition was accepted since the previous failure."""
+    """Whether a member has accepted any record of the partition between the previous failure and this one."""
 
 
 def remember_failed_jobs(table: RefusalTable, group: str, topic: str, jobs: FailedJobs) -> None:

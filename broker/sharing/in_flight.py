@@ -1,9 +1,9 @@
 """State transitions of records in flight: acknowledgements, lock timeouts and the end of a session.
 
-This is a pure state machine, and the time is an argument. Each transition returns a `StateChange`. The caller writes it
-to the share coordinator, and then calls `commit` or `roll_back`. Until then, no member can acquire the affected
-records, and the start offset does not advance past them. As in Kafka, acquisitions are not written, so all locks are
-lost when the leader changes.
+This is a pure state machine, which gets the current time as an argument. Each transition returns a `StateChange`. The
+caller writes that change to the share coordinator, and then calls `commit` or `roll_back`. Until then, no member can
+acquire the affected records, and the start offset does not advance past them. As in Kafka, acquisitions are not
+written, so all locks are lost when the leader changes.
 
 Counterpart: SharePartition.acknowledge, releaseAcquiredRecords, releaseAcquisitionLockOnTimeout; KIP-932, KIP-1191,
 KIP-1222.
@@ -28,7 +28,7 @@ GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
 """The types of acknowledgements."""
 _COUNT_MAX: Final = 2**31 - 1
 _Range: TypeAlias = tuple[int, int, int]
-"""First offset, last offset and type of acknowledgement."""
+"""A range of offsets with one type of acknowledgement: (first offset, last offset, type)."""
 
 
 class AcknowledgementBatch(Protocol):
@@ -41,8 +41,8 @@ class AcknowledgementBatch(Protocol):
 class StateChange(NamedTuple):
     runs: list[Run]
     can_roll_back: bool
-    """Whether the change is undone if writing it to the share coordinator fails. Some changes are not: an expired lock,
-    for example, stays expired.
+    """Whether the change is undone if writing it to the share coordinator fails. Not every change can be undone. For
+    example, an expired lock stays expired.
     """
 
     def state_batches(self) -> list[StateBatch]:
@@ -80,7 +80,9 @@ class InFlightRecords:
 
     @property
     def delivery_complete_count(self) -> int:
-        """How many records from the start offset on are finished. The lag of a group leaves them out."""
+        """The number of records at or after the share partition's start offset that are already acknowledged or
+        archived. They do not count towards the group's lag.
+        """
         counts = self.runs.counts
         return min(counts[ACKNOWLEDGED] + counts[ARCHIVED], _COUNT_MAX)
 
@@ -91,7 +93,9 @@ class InFlightRecords:
     def acknowledge(
         self, member_id: str, batches: Sequence[AcknowledgementBatch], settings: ShareSettings, now_s: float
     ) -> StateChange:
-        """Applies all acknowledgements, or raises ApiError and applies none. Offsets below the start are ignored."""
+        """Applies all of a member's acknowledgements, or raises ApiError and applies none. Offsets below the share
+        partition's start offset are ignored.
+        """
         runs = self.runs
         requested = (each for batch in batches for each in _ranges(batch, runs.start_offset))
         ranges = list(self._validate(member_id, requested, settings))
@@ -109,7 +113,7 @@ class InFlightRecords:
         return StateChange(changed, can_roll_back=True)
 
     def release(self, member_id: str, settings: ShareSettings) -> StateChange:
-        """Releases all records that a member holds, because its session has ended."""
+        """Releases all records that a member has acquired. Called when the member's share session has ended."""
         return self._release_runs([run for run in self._acquired() if run.member_id == member_id], settings)
 
     def expire(self, settings: ShareSettings, now_s: float) -> StateChange:
@@ -119,7 +123,7 @@ class InFlightRecords:
         return self._release_runs(expired, settings)
 
     def archive(self, archiving: Sequence[Run]) -> StateChange:
-        """Moves records from ARCHIVING to ARCHIVED, once their dead letters have been handled."""
+        """Moves records from ARCHIVING to ARCHIVED, once the write to the dead letter topic is over."""
         return StateChange([self._begin(run, ARCHIVED) for run in archiving], can_roll_back=False)
 
     def commit(self, change: StateChange) -> None:
@@ -145,7 +149,7 @@ class InFlightRecords:
                 self.runs.merge_finished(run)
 
     def reschedule(self, settings: ShareSettings, now_s: float) -> None:
-        """Applies changed settings to the postponed records.
+        """Applies the share group's changed settings to the records whose delivery is postponed.
 
         A redelivery backoff is shortened if it exceeds the new setting. Records that wait for a delivery delay become
         available, and the next fetch checks their age against the new delay.
@@ -157,8 +161,8 @@ class InFlightRecords:
             runs.postpone(run, min(due_s, now_s + settings.backoff_s(run.delivery_count, 1.0)))
 
     def roll_back(self, change: StateChange) -> None:
-        """Undoes a change whose write has failed: the records are acquired again by their member, with their old
-        locks.
+        """Undoes a state change that could not be written to the share coordinator. The records go back to the state
+        ACQUIRED, with the same member and the same locks as before.
         """
         assert change.can_roll_back
         for run in change.runs:
@@ -228,7 +232,9 @@ def _not_held_message(run: Run, first_offset: int) -> str:
 
 
 def _ranges(batch: AcknowledgementBatch, start_offset: int) -> Iterator[_Range]:
-    """Yields (first offset, last offset, type) for each range with one acknowledgement type, from `start_offset` on."""
+    """Splits an acknowledgement batch into offset ranges that each have a single acknowledgement type. Yields (first
+    offset, last offset, type) for each range, leaving out offsets below `start_offset`.
+    """
     kinds, offset = batch.acknowledge_types, max(batch.first_offset, start_offset)
     if offset > batch.last_offset:
         return
@@ -242,7 +248,9 @@ def _ranges(batch: AcknowledgementBatch, start_offset: int) -> Iterator[_Range]:
 
 
 def are_well_formed(batches: Iterable[AcknowledgementBatch], *, may_renew: bool) -> bool:
-    """Whether the batches are in order, and have known types for all their offsets."""
+    """Whether the acknowledgement batches are in offset order, and each of their offsets has a known acknowledgement
+    type.
+    """
     previous, highest = -1, RENEW if may_renew else REJECT
     for batch in batches:
         kinds = batch.acknowledge_types

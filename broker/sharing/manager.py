@@ -1,7 +1,8 @@
 """The share partitions and share sessions of a broker, by group.
 
-A share partition is loaded by the first fetch that names it. It is closed when the leadership ends, when its topic is
-deleted, or with the last session of its group. Counterpart: SharePartitionManager, SharePartitionCache.
+A share partition is loaded by the first fetch that names it. It is closed when this broker stops leading the partition,
+when the topic is deleted, or when the group's last session on this broker ends. Counterpart: SharePartitionManager,
+SharePartitionCache.
 """
 
 from __future__ import annotations
@@ -51,8 +52,8 @@ class Acknowledgements(Deferred[PartitionErrors]):
             self._on_written(partition_id, error.with_traceback(None))
 
     def seal(self) -> None:
-        """Signals that all partitions of the request have been added. The result is set as soon as their writes to the
-        share coordinator are done.
+        """Signals that all partitions of the request have been added. The result is set as soon as each partition's
+        write to the share coordinator has succeeded or failed.
         """
         self._count_down()
 
@@ -89,8 +90,8 @@ class SharePartitionManager:
     # Sessions.
 
     def open_session(self, group_id: str, member_id: str, connection: SessionConnection) -> ShareSession | None:
-        """Opens a share session for a member, replacing its earlier one. Returns None if the broker is at its session
-        limit.
+        """Opens a share session for a member, replacing the member's earlier session. Returns None if the broker is at
+        its session limit.
         """
         if not connection.is_open:
             raise ApiError(ErrorCode.SHARE_SESSION_NOT_FOUND)  # Nothing would ever end the session.
@@ -186,8 +187,8 @@ class SharePartitionManager:
                     group.find(partition_id)
 
     def shutdown(self) -> None:
-        """Closes all share partitions, which ends their waiting fetches. Locks are not released, since the next leader
-        does not know them anyway.
+        """Closes all share partitions, which ends their waiting fetches. Record locks are not released, since they are
+        not stored, and so end with the leadership anyway.
         """
         self._is_shut_down = True
         self._close_all()

@@ -1,8 +1,8 @@
 """Reads the original records whose key and value are copied to a dead letter topic. Counterpart:
 ShareGroupDLQRecordFetcher.
 
-Workers reject the records of a batch one by one. The batches that were read last stay decoded for a while, because a
-batch of n records would otherwise be decoded n times.
+The most recently read batches are cached in decoded form for a while. Workers reject the records of a batch one by one,
+so a batch of n records would otherwise be decoded n times.
 """
 
 from __future__ import annotations
@@ -46,8 +46,8 @@ class OriginalRecords:
         self._timer: asyncio.TimerHandle | None = None
 
     async def read(self, source: SharePartition, offsets: Sequence[int]) -> list[Record | str]:
-        """Returns the records at the offsets, stopping after about READ_BYTES. A missing record is replaced by a string
-        that gives the reason.
+        """Returns the original records at the offsets, for copying into dead letters. The list stops early after about
+        READ_BYTES. For a missing record, it has a string that says why the record is missing.
         """
         found: list[Record | str] = []
         batch, size = _DecodedBatch(range(0), {}), 0
@@ -87,7 +87,7 @@ class OriginalRecords:
 
 async def _read_batch(source: SharePartition, offset: int) -> _DecodedBatch:
     """Reads and decodes the batch that contains an offset. Raises ApiError while remote storage is unavailable, so that
-    the dead letter waits for its record.
+    the dead letter is not written until its original record can be read.
     """
     log, limit = source.replica.log, source.replica.settings.rules.max_decompressed_bytes
     read: Callable[[], Buffer] = partial(_read_local, log, offset)

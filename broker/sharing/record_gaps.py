@@ -1,9 +1,9 @@
 """Finds the offsets among a log's batches that have no record to deliver to a share group.
 
 Compaction leaves gaps between batches and within them, and a transaction marker takes an offset. A batch's header shows
-that records are missing, but not which, so such a batch is decoded. An offset counts as a gap only if a batch with a
-valid checksum shows that it has no record. Kafka delivers all these offsets, and relies on its Java client to report
-them as gaps.
+that records are missing, but not which ones. So a batch with missing records is decoded. An offset counts as a gap only
+if a batch with a valid checksum shows that it has no record. Kafka delivers all these offsets, and relies on its Java
+client to report them as gaps.
 """
 
 from __future__ import annotations
@@ -23,8 +23,8 @@ Read: TypeAlias = Callable[[int, int], Buffer | None]
 class GapFinder:
     """Finds the offsets in batches that have no record. Only one thread at a time may use it.
 
-    It caches the results of its last search, because a member with a strict record limit may need many fetches for one
-    batch.
+    It caches the results of its last search. A share group member with a strict record limit may need many fetches to
+    consume one batch, and each fetch would otherwise search that batch again.
     """
 
     def __init__(self, max_decompressed_bytes: int) -> None:
@@ -34,8 +34,9 @@ class GapFinder:
     def find(self, batches: Sequence[LogBatch], read: Read, wait: bool) -> tuple[int, list[range]]:
         """Finds the offsets in the batches that have no record.
 
-        Returns the number of batches before the first damaged one, and the offset ranges without records in those
-        batches, in order. If `wait` is False, raises BlockingIOError instead of reading the disk or decoding records.
+        Returns two values: the number of batches before the first damaged batch; and the offset ranges in those batches
+        that have no records, in order. If `wait` is False, raises BlockingIOError instead of reading the disk or
+        decoding records.
         """
         known: dict[LogBatch, list[range]] = {}
         gaps: list[range] = []

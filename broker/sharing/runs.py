@@ -5,8 +5,8 @@ from `end_offset` on was ever delivered. A run is split only when some of its re
 not. So the work depends on the number of runs, not on the number of records. A fetch looks only at the available runs,
 because thousands of finished runs can pile up behind one slow record.
 
-An available run can be postponed, for a backoff or a delay. Only this leader knows that: the stored state is AVAILABLE.
-Counterpart: InFlightBatch, InFlightState, RecordState.
+An available run can be postponed, for a backoff or a delay. Only this leader knows that the run is postponed: the state
+stored at the share coordinator is AVAILABLE. Counterpart: InFlightBatch, InFlightState, RecordState.
 """
 
 from __future__ import annotations
@@ -48,24 +48,27 @@ class Run(msgspec.Struct, gc=False, eq=False):
     state: RecordState
     delivery_count: int
     batch: range
-    """The offsets that were first delivered together with this run's records. They are also redelivered together."""
+    """The offsets that were first delivered together with the records of this run (a range of offsets in the same
+    state). These offsets are also redelivered together.
+    """
     member_id: str = ""
     acquired_ms: int = 0
     lock_end_s: float = 0.0
     max_records: int = 0
-    """The record limit of the fetch that last acquired this run.
-
-    `member_id`, `acquired_ms` and `lock_end_s` describe the same delivery.
+    """The record limit of the ShareFetch that last acquired these records. `member_id`, `acquired_ms` and `lock_end_s`
+    describe the same delivery.
     """
     due_s: float | None = None
-    """When the postponed run becomes available; None if it is not postponed."""
+    """When these records may be delivered, if a backoff or a delivery delay has postponed them. Otherwise None."""
     is_rejected: bool = False
     is_empty: bool = False
-    """Whether the offsets have no records, and were archived without a delivery. A member may still acknowledge them,
-    as a gap.
+    """Whether these offsets have no records, and so were archived without a delivery. A member may still acknowledge
+    them, as a gap.
     """
     is_changing: bool = False
-    """Whether the run's state is being written to the share coordinator. Meanwhile the run is not split or changed."""
+    """Whether a state change of these records is being written to the share coordinator. Until that is done, this range
+    of offsets is neither split nor changed.
+    """
 
     @property
     def size(self) -> int:
@@ -73,7 +76,9 @@ class Run(msgspec.Struct, gc=False, eq=False):
 
     @property
     def is_free(self) -> bool:
-        """Whether the run is available, and its state is not being written."""
+        """Whether these records are in the state AVAILABLE, and no change of their state is being written to the share
+        coordinator.
+        """
         return self.state is AVAILABLE and not self.is_changing
 
 
@@ -94,18 +99,22 @@ class Runs:
         self.end_offset = start_offset
         self.items: list[Run] = []
         self.available: list[Run] = []
-        """The runs in the state AVAILABLE that are not postponed, in offset order."""
+        """The runs (offset ranges) in the state AVAILABLE that no backoff or delivery delay has postponed, in offset
+        order.
+        """
         self.postponed: list[Run] = []
-        """The runs in the state AVAILABLE that are postponed, ordered by `due_s`."""
+        """The runs (offset ranges) in the state AVAILABLE that a backoff or a delivery delay has postponed, ordered by
+        `due_s`.
+        """
         self.postponed_count = 0
         self.counts = [0] * len(RecordState)
-        """How many records are in each state."""
+        """The number of records in each delivery state, indexed by `RecordState`."""
         self.empty_count = 0
         """The number of archived offsets that have no record."""
 
     def extend(self, end_offset: int, state: RecordState, delivery_count: int = 0) -> None:
-        """Adds the offsets from the current end up to `end_offset`, as one run in the given state. Does nothing if they
-        are already tracked.
+        """Starts tracking the offsets from `self.end_offset` up to `end_offset`, as one run (offset range) in the given
+        state. Does nothing if these offsets are already tracked.
         """
         first = self.end_offset
         if end_offset > first:
@@ -117,18 +126,22 @@ class Runs:
             self.end_offset = end_offset
 
     def between(self, first_offset: int, last_offset: int) -> list[Run]:
-        """Returns the runs that have any of these offsets."""
+        """Returns the runs (offset ranges in one state) that overlap the offsets from `first_offset` to
+        `last_offset`.
+        """
         return _between(self.items, first_offset, last_offset)
 
     def free(self) -> Iterator[Run]:
-        """Yields the runs that a member can acquire, in order."""
+        """Yields the runs (offset ranges) that a member can acquire, in offset order."""
         return (run for run in self.available if run.is_free)
 
     def free_between(self, first_offset: int, last_offset: int) -> list[Run]:
         return [run for run in _between(self.available, first_offset, last_offset) if run.is_free]
 
     def part(self, run: Run, first_offset: int, last_offset: int) -> Run:
-        """Splits a run at the given offsets, and returns the part from `first_offset` to `last_offset`."""
+        """Splits a run (a range of offsets in one state) at the given offsets, and returns the part from `first_offset`
+        to `last_offset`.
+        """
         if first_offset > run.first_offset:
             run = self._cut(run, first_offset)
         if last_offset < run.last_offset:
@@ -158,7 +171,8 @@ class Runs:
     def archive_empty(self, run: Run) -> None:
         """Archives a run of offsets that have no records.
 
-        The run is merged with adjacent runs of the same kind, because nothing else limits the number of such runs.
+        The run is merged with adjacent archived runs that have no records either, because nothing else limits the
+        number of such runs.
         """
         self.set_state(run, ARCHIVED)
         run.is_empty, run.delivery_count = True, 0
@@ -166,14 +180,16 @@ class Runs:
         self.merge_finished(run)
 
     def postpone(self, run: Run, due_s: float) -> None:
-        """Keeps an available run from being acquired until `due_s`."""
+        """Keeps members from acquiring the available records of `run` until `due_s`."""
         del self.available[bisect_left(self.available, run.first_offset, key=_FIRST)]
         run.due_s = due_s
         insort(self.postponed, run, key=_DUE)
         self.postponed_count += run.size
 
     def resume(self, now_s: float) -> list[Run]:
-        """Makes the postponed runs that are due available again, and returns them."""
+        """Ends the postponement of the runs (offset ranges) that are due at `now_s`, so that members can acquire them.
+        Returns these runs.
+        """
         due = self.postponed[: bisect_right(self.postponed, now_s, key=_DUE)]
         del self.postponed[: len(due)]
         for run in due:
@@ -183,8 +199,8 @@ class Runs:
         return due
 
     def merge_finished(self, run: Run) -> None:
-        """Merges a finished run with neighbours in the same state. This saves memory, because any number of records can
-        finish behind a postponed one.
+        """Merges an acknowledged or archived run (offset range) with its neighbours in the same state. This saves
+        memory, because any number of records can finish while an earlier record is postponed.
         """
         items, index = self.items, bisect_left(self.items, run.first_offset, key=_FIRST)
         if index == len(items) or items[index] is not run:
@@ -197,8 +213,8 @@ class Runs:
                     left.last_offset = items.pop(at + 1).last_offset
 
     def drop_finished(self) -> None:
-        """Advances the start offset past the leading runs that are acknowledged or archived, and no longer being
-        written.
+        """Advances the start offset past the leading runs (offset ranges) that are acknowledged or archived. It stops
+        at a run whose state is still being written to the share coordinator.
         """
         offset = self.start_offset
         for run in self.items:

@@ -1,4 +1,4 @@
-"""Share sessions: the partitions that a member fetches from this broker, and the epoch of its next request.
+"""Share sessions: the partitions that a member fetches from this broker, and the epoch of the member's next request.
 
 Epoch 0 opens a session and replaces the member's previous session, but keeps the member's record locks. A session is
 closed by epoch -1, or when the connection that opened it ends. Counterpart: ShareSession, ShareSessionCache.
@@ -37,8 +37,8 @@ class SessionPartition:
         self.is_new = True
         """Whether the session has yet to fetch records from this partition."""
         self.must_report = True
-        """Whether the next response must include the partition even without records, because it is new or had an
-        error.
+        """Whether the next response must include the partition even if it has no records. That is so if the partition
+        is new to the session or had an error.
         """
 
 

@@ -28,8 +28,8 @@ class ShareSettings(NamedTuple):
     is_strict: bool | None = None
     """Whether a fetch gets at most `max_records` records, even if that splits a batch. If False, it gets whole batches.
 
-    None means automatic. A partition then starts with whole batches. It switches to the strict limit when a member gets
-    more records than it asked for, and their lock expires.
+    With None, a share partition starts with whole batches. It switches to the strict limit if a member gets more
+    records than it asked for and then lets their lock expire.
     """
     backoff_ms: int = 0
     backoff_max_ms: int = 300_000
@@ -42,7 +42,7 @@ class ShareSettings(NamedTuple):
     def backoff_s(self, delivery_count: int, jitter: float) -> float:
         """Returns the seconds to wait before redelivering a record that has failed `delivery_count` times.
 
-        `jitter` is a random number from 0 to 1, which can only make the wait longer.
+        `jitter` is a random number from 0 to 1. Jitter can only make the wait longer.
         """
         first_ms, longest_ms = self.backoff_ms * (1 + JITTER_MAX * jitter), max(self.backoff_ms, self.backoff_max_ms)
         return exponential_delay(first_ms, longest_ms, delivery_count - 1) / 1000

@@ -1,8 +1,8 @@
 """Serves one ShareFetch request: acquires records from its partitions in order, or waits until some are available.
 
 The fetch completes when it has acquired records, when it times out, or when no partition is left to wait for. It
-acquires nothing until the partitions together have `min_bytes`, so that no lock timeout runs while it waits.
-Counterpart: DelayedShareFetch.
+acquires nothing until the partitions together have `min_bytes`, so that record locks do not run out while the fetch is
+still waiting. Counterpart: DelayedShareFetch.
 """
 
 from __future__ import annotations
@@ -80,8 +80,8 @@ class ShareFetch(Deferred[None]):
             self.give(None)
 
     def abort(self) -> None:
-        """Stops the fetch from acquiring records, and completes it in the next loop iteration, after the caller's
-        current request.
+        """Stops the fetch from acquiring records. The fetch completes in the next event loop iteration, after the
+        request that the caller is currently handling.
         """
         self._stop_waiting()
         asyncio.get_running_loop().call_soon(self.give, None)
@@ -98,8 +98,8 @@ class ShareFetch(Deferred[None]):
                 partition.waiters.pop(self, None)
 
     def _attempt(self, *, is_last: bool) -> bool:
-        """Tries to acquire records, and returns whether the fetch is complete. `is_last` means that its wait is
-        over.
+        """Tries to acquire records, and returns whether the fetch is complete. `is_last` means that the fetch's wait is
+        over, so this is the last attempt.
         """
         settings = self.partitions[0].group.settings
         usable = [each for each in self.partitions if each.failure is None]
@@ -153,8 +153,8 @@ def _id_of(partition: SharePartition) -> PartitionId:
 
 
 def _acquired_records(runs: Sequence[Run]) -> list[ShareFetchResponse.AcquiredRecords]:
-    """Converts runs into the acquired ranges of a response, merging adjacent runs of one batch with the same delivery
-    count.
+    """Converts runs (offset ranges) into the `AcquiredRecords` of a response. Adjacent runs are merged if they belong
+    to the same batch and have the same delivery count.
     """
     ranges: list[ShareFetchResponse.AcquiredRecords] = []
     for run in runs:

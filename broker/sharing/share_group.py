@@ -41,7 +41,9 @@ class ShareGroup:
         return self._settings
 
     def find(self, partition_id: PartitionId) -> SharePartition | None:
-        """Returns a loaded share partition, or None. If its leadership has ended, it is closed and None is returned."""
+        """Returns the share partition if it is loaded, and otherwise None. If this broker no longer leads the
+        partition, the share partition is closed and the result is None.
+        """
         partition = self.partitions.get(partition_id)
         if partition is None or partition.confirm_leadership():
             return partition
@@ -49,7 +51,9 @@ class ShareGroup:
         return None
 
     def open(self, partition_id: PartitionId, *, is_new_to_session: bool) -> SharePartition | None:
-        """Returns the share partition for a fetch, or None unless this broker leads the partition."""
+        """Returns the share partition for a fetch, and starts loading it if necessary. Returns None if this broker does
+        not lead the partition.
+        """
         partition = self.find(partition_id)
         if partition is not None:
             partition.verify_state(is_urgent=is_new_to_session)

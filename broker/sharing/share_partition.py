@@ -2,13 +2,13 @@
 
 It loads the records' delivery state from the share coordinator, finds records in the log, writes changes back, and
 keeps one timer for all locks and postponed records. Waiting fetches are served in the order of their arrival, and only
-while there are records: an append does not wake a hundred idle workers. A share partition lives no longer than the
-leadership that loaded it. After `close` it does nothing more. Counterpart: SharePartition.
+while there are records: an append does not wake a hundred idle workers. A share partition is closed when this broker
+stops leading the partition. After `close` it does nothing more. Counterpart: SharePartition.
 
-A new group's start offset comes from `share.auto.offset.reset`. The leader stores that offset as soon as there is a
-record to deliver or delay, when the last worker leaves, or after a worker has waited for 10 s. If the start offset is
-in remote storage and this node has no access to the store, the group gets KAFKA_STORAGE_ERROR instead of skipping those
-records.
+A new group's start offset comes from `share.auto.offset.reset`. The leader stores that offset at the first of three
+events: there is a record to deliver or delay, the last worker leaves, or a worker has waited for 10 s. If the start
+offset is in remote storage and this node has no access to the store, the group gets KAFKA_STORAGE_ERROR instead of
+skipping those records.
 """
 
 from __future__ import annotations
@@ -53,16 +53,16 @@ from storage.readable_log import RemoteOffsetError
 logger = logging.getLogger(__name__)
 
 REMOTE_READ_BYTES: Final = 1 << 20
-"""The most bytes that a share fetch reads from remote storage. A member takes a few hundred records, but its request
-usually allows 50 MB.
+"""The most bytes that a share fetch reads from remote storage. A member's request usually allows 50 MB, which is far
+more than the few hundred records that the member takes.
 """
 SEARCHES_AT_ONCE: Final = 4
 """How many consecutive log searches may find nothing to deliver before the fetch yields to the event loop. A search
-finds nothing if the offsets are unused, or the records are aborted or delayed.
+finds nothing if the offsets have no records, or if the records are aborted or delayed.
 """
 VERIFY_INTERVAL_S: Final = 5.0
 """How often a share partition checks whether its state at the share coordinator was replaced, for example by an offset
-reset. The check is needed only while members fetch but nothing is written to the coordinator.
+reset. The check is needed only while members are fetching without causing any write to the coordinator.
 """
 IDLE_START_STORE_S: Final = 10.0
 """How long the leader waits for a new group's first record before it stores the group's start offset anyway.
@@ -72,7 +72,9 @@ starts the group at the log end as of the group's next fetch. Records written be
 """
 START_STORE_RETRY_S: Final = 1.0
 _TICK_S: Final = 0.001
-"""The margin that is added to a timer. Without it, the timer could fire slightly early and find no expired lock."""
+"""A small delay that is added to the timer for record locks. Without it, the timer could fire slightly early and find
+no expired lock.
+"""
 _LAST: Final = attrgetter("last_offset")
 _MEMBER_ERRORS: Final = {
     ErrorCode.NOT_COORDINATOR: ErrorCode.COORDINATOR_NOT_AVAILABLE,
@@ -93,7 +95,7 @@ WriteDeadLetters = Callable[["SharePartition", Sequence[Run], Callable[[], None]
 
 
 class PartitionOwner(Protocol):
-    """The interface of the share group that owns a share partition."""
+    """The interface through which a share partition uses its share group."""
 
     context: SharingContext
     write_dead_letters: WriteDeadLetters
@@ -133,7 +135,9 @@ class SharePartition:
         self._leader_epoch = self._seen_epoch = replica.state.leader_epoch
         self._state_epoch = 0
         self._stored_progress = NO_START_OFFSET, NO_COUNT
-        """The start offset and the count of complete deliveries that the share coordinator has confirmed."""
+        """The start offset and the number of finished records after it (the delivery complete count), as the share
+        coordinator has last confirmed them.
+        """
         self._verify_due_s = 0.0
         self._is_verifying = self._is_paused = False
         self._records: InFlightRecords | None = None
@@ -256,8 +260,8 @@ class SharePartition:
     def confirm_leadership(self) -> bool:
         """Whether this broker has been the partition's leader ever since the share partition was loaded.
 
-        If the leader epoch has advanced by two or more at once, the result is False, because another broker may have
-        led in between.
+        If the leader epoch has advanced by two or more since the previous call, the result is False, because another
+        broker may have led in between.
         """
         state = self.replica.state
         if state.is_leader and state.leader_epoch == self._seen_epoch + 1:
@@ -274,9 +278,9 @@ class SharePartition:
         """Closes the share partition if its state at the share coordinator has been replaced, by an offset reset or by
         the deletion of the group.
 
-        The coordinator does not notify the leader of such changes. They happen while the group has no members, but the
-        open connection of a dead member can keep the share partition loaded. With `is_urgent`, nothing is delivered
-        until the coordinator has responded.
+        The coordinator does not notify the leader of such changes. These changes happen only while the group has no
+        members. But the share partition can still be loaded then, if the connection of a dead member is still open.
+        With `is_urgent`, nothing is delivered until the coordinator has responded.
         """
         if self._records is None or not (is_urgent or self._context.clock.monotonic() >= self._verify_due_s):
             return
@@ -315,8 +319,8 @@ class SharePartition:
         self.wake()
 
     def store_start_at_end(self) -> bool:
-        """Stores the start offset before an idle share partition closes, if none is stored yet. Returns whether a write
-        has begun.
+        """Stores the group's start offset at the share coordinator before an idle share partition closes, if no offset
+        is stored yet. Returns whether this call has started a write.
 
         Without a stored offset, `share.auto.offset.reset=latest` would skip the records that arrive before the group
         returns.
@@ -354,7 +358,7 @@ class SharePartition:
     # Fetching.
 
     def next_offset(self, settings: ShareSettings) -> int | None:
-        """Returns the offset from which a fetch would get records now, or None."""
+        """Returns the offset from which a fetch would get records now, or None if there is nothing to deliver now."""
         if self._records is None or self._is_reading_disk or self._is_paused:
             return None
         runs, replica_log = self._records.runs, self.replica.log
@@ -396,7 +400,9 @@ class SharePartition:
     def acquire(
         self, params: AcquireParams, max_records: int, max_bytes: int, settings: ShareSettings, *, min_one_batch: bool
     ) -> Delivery | None:
-        """Locks records for a member. Raises ApiError if the log cannot be read."""
+        """Locks records for a member, and returns them for the response. Returns None if there is nothing to deliver
+        now. Raises ApiError if the log cannot be read.
+        """
         if not params.is_strict and self._is_strict(settings):
             params = params._replace(is_strict=True)
         if self._records is None:
@@ -442,8 +448,8 @@ class SharePartition:
         return None
 
     def _find(self, search: BatchQuery) -> FoundBatches | None:
-        """Finds the batches for a fetch. If that needs the disk or remote storage, starts the read and returns None;
-        the waiting fetches are woken when it is done.
+        """Finds the batches for a fetch. If that needs the disk or remote storage, this starts the read and returns
+        None. The waiting fetches are woken when the read is done.
         """
         replica_log = self.replica.log
         end_offset = readable_end(replica_log, search.is_read_committed)
@@ -537,8 +543,8 @@ class SharePartition:
     # Acknowledging.
 
     def acknowledge(self, member_id: str, batches: Sequence[AcknowledgementBatch], on_written: OnWritten) -> None:
-        """Applies a member's acknowledgements, and calls `on_written` once they are stored or have failed. Raises
-        ApiError instead if they are invalid.
+        """Applies a member's acknowledgements, and writes them to the share coordinator. `on_written` is called once
+        that write has succeeded or failed. Raises ApiError instead if the acknowledgements are invalid.
         """
         if self._records is None:
             raise ApiError(ErrorCode.INVALID_RECORD_STATE, "This leader has delivered no records yet.")
@@ -670,7 +676,9 @@ class SharePartition:
 
 
 def _run_views(runs: Runs, now_s: float) -> list[RunView]:
-    """Describes the runs for `barnabas explain group`, merging neighbours that would look the same."""
+    """Describes the runs (offset ranges in one state) for `barnabas explain group`. Adjacent runs that would look the
+    same in the output are merged.
+    """
     views: list[RunView] = []
     for run in runs.items:
         view = RunView(run.first_offset, run.last_offset, run.state.name.lower(), run.delivery_count)

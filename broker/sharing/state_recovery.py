@@ -1,8 +1,8 @@
-"""Reads the stored state of a share partition, and repairs it if it covers records that the log has lost.
+"""Reads the stored state of a share partition, and repairs that state if it covers records that the log has lost.
 
-The state and the records are in different logs. A power failure or an unclean election can truncate the records and
-leave the state. New records then get offsets that the state marks as already processed. Apache Kafka would never
-deliver them.
+The state and the records are in different logs. A power failure or an unclean election can truncate the records while
+the state survives. New records then get offsets that the state marks as already processed. Apache Kafka would never
+deliver these new records.
 
 Once the log has grown again, its end offset no longer reveals the loss, but the leader epochs do. The stored state has
 the epoch of the last leader that used it, and that leader cannot have delivered a record from a later epoch. If the
@@ -73,8 +73,8 @@ def find_truncation(
     log_end_offset: int,
     losses: Sequence[Loss],
 ) -> int | None:
-    """Returns the offset from which the stored share state refers to records that the log has lost; None if it has lost
-    none.
+    """Returns the offset from which the stored share state refers to records that the log has lost. Returns None if the
+    state refers to no lost records.
     """
     end_offset = _end_of(stored)
     later = [(epoch, start_offset) for epoch, start_offset in epochs if epoch > stored_epoch]
@@ -102,8 +102,9 @@ def _end_of(stored: StateResult) -> int:
 def _repair_calls(stored: StateResult, leader_epoch: int, end_offset: int) -> list[Call]:
     """Returns the two share coordinator calls that remove all offsets from `end_offset` on from the stored state.
 
-    The first is `Initialize`, the only call that can lower the start offset. It also clears the state, so a `Write`
-    then restores the part below `end_offset`. If that write is lost, some records are delivered twice.
+    The first is `Initialize`, the only call that can lower the start offset. `Initialize` also clears the state, so the
+    second call, a `Write`, restores the part below `end_offset`. If that write is lost, some records are delivered
+    twice.
     """
     start_offset = min(stored.start_offset, end_offset)
     kept: list[StateBatch] = [

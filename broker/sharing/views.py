@@ -1,4 +1,4 @@
-"""The values that a leader shows of its share partitions: for metrics, and for `barnabas explain group`."""
+"""The data that a partition leader reports about its share partitions, for metrics and for `barnabas explain group`."""
 
 from __future__ import annotations
 
@@ -30,7 +30,9 @@ class ShareCounters:
         self.over_delivery_limit = 0
         self.dead_letters = 0
         self.dead_letters_failed = 0
-        """Records that were archived although their dead letter topic did not take them."""
+        """The number of records that were archived without a dead letter, because the dead letter topic could not be
+        used or rejected them.
+        """
         self.dead_letters_without_value = 0
         """The number of dead letters that were written without the original value, although the group is configured to
         copy it.
@@ -43,7 +45,9 @@ class RunView(NamedTuple):
     first_offset: int
     last_offset: int
     state: str
-    """The run's state: available, delayed, acquired, acknowledged, archiving or archived."""
+    """The delivery state of this range of offsets: available, delayed, acquired, acknowledged, archiving or
+    archived.
+    """
     delivery_count: int
     member_id: str = ""
     acquired_ms: int = 0
@@ -57,7 +61,7 @@ class LockTimeout(NamedTuple):
     records: int
     """How many records of one fetch were unfinished when their lock expired."""
     max_records: int
-    """The maximum number of records that the member had asked for in that fetch."""
+    """The maximum number of records that the member had asked for, in the fetch whose record locks expired."""
 
 
 class PartitionView(NamedTuple):
@@ -66,7 +70,9 @@ class PartitionView(NamedTuple):
     partition: int
     start_offset: int
     end_offset: int
-    """The first offset that was never in flight."""
+    """The end of the offsets that the share partition tracks. No record at or after this offset has been delivered
+    yet.
+    """
     is_full: bool
     """Whether the partition has reached its limit on record locks, so that no new records are delivered."""
     runs: list[RunView]

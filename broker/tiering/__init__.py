@@ -7,8 +7,8 @@ locally. A node without an object store imports nothing from here. Read `manager
     reading, fetches, follower_start     reads for consumers, and the start of a follower after the remote part
     storage_manager                      all access to the object store
 
-A broker that has no object store configured may still host a tiered log. It leaves the log start offset and the leader
-epochs unchanged, so that no remote records are lost. It refuses trims and moves between directories with
-POLICY_VIOLATION, and leaves a deleted topic's objects in the store. As a follower it makes DeleteRecords time out, and
-stays out of sync if it needs remote records.
+A broker that has no object store configured may still host a tiered log. Such a broker leaves the log start offset and
+the leader epochs unchanged, so that no remote records are lost. It refuses trims and moves between directories with
+POLICY_VIOLATION, and leaves a deleted topic's objects in the store. While such a broker is a follower, DeleteRecords
+requests time out. It also stays out of sync if it needs remote records.
 """

@@ -1,8 +1,9 @@
 """Finds the records that became unreadable when the operator accepted a new object store in place of the old one.
 
-The metadata still lists their segments, so the log start offset is below them, and consumers get errors when they reach
-them. The objects might still be copied over from the old store, so this module deletes nothing. `doctor` suggests the
-command that trims the log. Lost segments that the disk still has are copied again (`lost_copies.py`).
+The remote log metadata still lists the segments in the old store. So the log start offset stays below those segments,
+and consumers get errors when they reach them. The objects might still be copied over from the old store, so this module
+deletes nothing. `doctor` suggests the command that trims the log. Lost segments that are still on the local disk are
+copied again (`lost_copies.py`).
 """
 
 from __future__ import annotations
@@ -66,7 +67,8 @@ class AbandonedRecords:
     async def _skip_unreadable(self, replica: Replica, offset: int) -> int:
         """Returns the first readable offset at or after `offset`.
 
-        It checks only a few remote segments. If all of them are unreadable, it returns the offset after the last one.
+        Only a few remote segments are checked. If all of them are unreadable, the result is the offset after the last
+        checked segment.
         """
         for each in (await self._verify(replica, offset)).unreadable:
             if each.first_offset <= max(offset, replica.log.log_start_offset):

@@ -8,7 +8,7 @@ soon, usually before the kernel has written it to the disk. If such a block is d
 long as there is room (the 2Q policy).
 
 Blocks are downloaded 8 MiB ahead of a consumer. A cache below 16 MiB has smaller blocks, and so makes more requests. A
-cache below 8 KiB, including a size of 0, keeps a single block of full size, and serves one read at a time.
+cache below 8 KiB, including a size of 0, keeps a single block of the largest size, and serves one read at a time.
 """
 
 from __future__ import annotations
@@ -31,14 +31,17 @@ _TEMPORARY_NAME: Final = ".remote-block-{node_id}.tmp"
 _FREE_SPACE_SHARE: Final = 4
 """The divisor that limits the cache to a quarter of the disk space that the logs leave free."""
 _HELD_SHARE: Final = 0.5
-"""The fraction of the cache that remote reads may reserve. A read keeps its reservation until a fetch has taken its
-result. The rest of the cache is for blocks that consumers are still reading."""
+"""The fraction of the cache that reads from remote storage may reserve. A read keeps its reservation until a fetch has
+used the read's result. The rest of the cache is for blocks that consumers are still reading.
+"""
 PASSED_BLOCKS: Final = 8
-"""How many blocks stay cached after a consumer has read past them, for other consumers close behind."""
+"""How many blocks stay cached after a consumer has read past them, so that other consumers close behind it can use
+them.
+"""
 
 
 _BlockKey = tuple[str, int]
-"""The name of the segment, and the number of the block."""
+"""Identifies a cached block: the remote segment's name, and the block's number within that segment."""
 
 
 class Block(NamedTuple):
@@ -48,7 +51,7 @@ class Block(NamedTuple):
 
 
 class SegmentBlocks:
-    """One segment's view of the cache."""
+    """Access to the blocks of one remote segment, through the block cache."""
 
     __slots__ = ("_cache", "_manifest", "block_bytes", "name", "size")
 
@@ -67,7 +70,9 @@ class SegmentBlocks:
         return await self._cache.blocks.get((self.name, number), partial(self._download, number))
 
     def read_ahead(self, first: int) -> None:
-        """Starts to download the blocks from number `first` on, unless that would delay other downloads."""
+        """Starts downloading the segment's next blocks, from block number `first` on, before a consumer asks for them.
+        Stops if that would delay other downloads.
+        """
         blocks = self._cache.blocks
         # Blocks that are evicted before they are read would be downloaded twice.
         size = min(self._cache.settings.read_ahead_bytes, blocks.limits.max_bytes // 4)
@@ -107,7 +112,9 @@ class BlockCache:
         self.settings = settings
         self.parallel_downloads = parallel_downloads
         self.is_contended = False
-        """Whether reads are waiting for cache space. Nothing is read ahead then, because it would be evicted unread."""
+        """Whether reads are waiting for cache space. No blocks are downloaded in advance then, because they would be
+        evicted before they are read.
+        """
         self._files = environment.files
         self._directories = [settings.cache_path] if settings.cache_path else list(directories)
         self._run_download = run_download
@@ -125,14 +132,16 @@ class BlockCache:
                 raise StartupError(f"rsm.config.fetch.chunk.cache.path: {error}") from None
 
     def can_hold(self, size: int) -> bool:
-        """Whether another read may reserve `size` bytes of the cache. It always may if nothing is reserved."""
+        """Whether another read may reserve `size` bytes of the cache. The result is always True if nothing is reserved
+        yet.
+        """
         held, limits = self.blocks.reserved_bytes, self.blocks.limits
         max_bytes = min(limits.max_bytes, limits.max_entries * self.settings.block_bytes)
         return not held or held + size <= max_bytes * _HELD_SHARE
 
     def hold(self, size: int) -> None:
         """Reserves `size` bytes of the cache for a read, evicting blocks if necessary. A negative size releases
-        them.
+        reserved bytes.
         """
         self.blocks.reserved_bytes += size
         if size > 0:

@@ -1,4 +1,4 @@
-"""The services of the node, and the state that the components of tiered storage share."""
+"""The context of tiered storage: the node's services that it uses, and the state that its components share."""
 
 from __future__ import annotations
 
@@ -22,8 +22,8 @@ from storage.remote.segment_metadata import RemoteSegment
 
 
 class Guards(Protocol):
-    """The conditions that other features, such as the backup, put on writing to and deleting from the object store.
-    They are checked again before each round of tiering work.
+    """The conditions that other features, such as the backup, put on writing to and deleting from the object store. The
+    conditions are checked again before each round of tiering work.
     """
 
     def may_write(self) -> bool:
@@ -38,8 +38,8 @@ class Guards(Protocol):
     def earliest_ms(self) -> int:
         """Returns the lowest timestamp that this broker may write into a DELETE_STARTED event.
 
-        `may_delete` enforces a waiting period that starts at that timestamp. If this broker's clock is behind, its own
-        time would make the period end too early.
+        `may_delete` enforces a waiting period that starts at that timestamp. If this broker's clock is behind, a
+        timestamp from that clock would make the period end too early.
         """
 
     def damaged_segments(self) -> Iterable[Uuid]:
@@ -71,7 +71,9 @@ class TieringContext:
     image: Callable[[], MetadataImage]
     controller: ForwardingChannel
     is_metadata_current: Callable[[], Awaitable[bool]]
-    """Waits until `image` has everything that the controller has committed. Returns False after a timeout."""
+    """A function that waits until `image` has all metadata that the controller has committed. It returns False after a
+    timeout.
+    """
     new_connections: Callable[[], BrokerConnections]
     guards: Guards
     counters: defaultdict[str, TopicCounters] = field(default_factory=lambda: defaultdict(TopicCounters))
@@ -89,8 +91,8 @@ class TieringContext:
         return self.layers().effective
 
     def limit_to_difference(self, replica: Replica, end_offset: int) -> int:
-        """Returns `end_offset`, or the first offset at which the partition's replicas may have different records if
-        that is lower.
+        """Returns the lower of two offsets: `end_offset`, and the first offset at which the partition's replicas may
+        have different records.
 
         Tiering must stop at that offset, because the object store can hold only one version of the records. Until the
         operator has chosen a replica, later records are neither copied nor deleted by local retention.
@@ -107,7 +109,7 @@ def lineage_of(log: Log) -> Lineage:
 
 
 async def advance_log_start(replica: Replica, leader_epoch: int, offset: int) -> None:
-    """Raises the log start offset, if the replica still leads in that epoch."""
+    """Advances the replica's log start offset to `offset`, if the replica is still the leader in `leader_epoch`."""
 
     def advance() -> None:
         if replica.leads_in(leader_epoch):

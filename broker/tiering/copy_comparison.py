@@ -1,4 +1,6 @@
-"""Compares a leader's local records with the copies in remote storage, which a diverged replica may have uploaded."""
+"""Compares a leader's local records with their copies in remote storage. The copies can differ if a diverged replica
+uploaded them.
+"""
 
 from __future__ import annotations
 
@@ -66,7 +68,9 @@ class CopyComparison:
         return ComparedCopies(self._wrong, merge_ranges(unchecked))
 
     async def _compare(self, segment: RemoteSegment, end_offset: int) -> int:
-        """Compares one remote segment with the local log, and returns the offset up to which that was possible."""
+        """Compares one remote segment with the local log. Returns the offset that the comparison reached, which is
+        below `end_offset` if the remote segment could not be read to that offset.
+        """
         offset = max(segment.start_offset, self._log.local_start_offset)
         while offset < end_offset and (batches := await self._read(segment, offset, end_offset)) is not None:
             offsets = range(offset, batches[-1].next_offset if batches else end_offset)
@@ -75,8 +79,8 @@ class CopyComparison:
         return offset
 
     async def _read(self, segment: RemoteSegment, offset: int, end_offset: int) -> list[RecordBatch] | None:
-        """Reads batches from a remote segment. Returns None if that fails, because an outage of the store must not keep
-        the operator from choosing a replica.
+        """Reads batches from a remote segment. Returns None instead of raising if that fails. An outage of the object
+        store must not keep the operator from choosing which of the diverged replicas to keep.
         """
         if self._is_store_failing:
             return None

@@ -3,8 +3,9 @@
     check the batches -> write COPY_STARTED -> upload -> write COPY_FINISHED -> the reader applies it -> local retention
 
 Because of this order, the metadata lists every object before it exists, and a local segment is deleted only after its
-copy is recorded. No copy starts while the store's health check fails, or for records at which the replicas may differ.
-`failed_copies.py` limits the attempts, and `deletion.py` removes the objects of failed ones.
+copy is recorded. No copy starts while the store's health check fails, and none starts for offsets at which the replicas
+may have different records. `failed_copies.py` limits the attempts, and `deletion.py` removes the objects of failed
+attempts.
 
 Counterpart: RemoteLogManager.RLMCopyTask.
 """
@@ -57,8 +58,8 @@ def uncopied_segments(log: Log) -> Sequence[Segment]:
 def is_copy_due(segments: Sequence[Segment], config: LogConfig, now_ms: int) -> bool:
     """Whether the first of `segments` should be copied to remote storage now.
 
-    It is due once it is older than remote.copy.lag.ms, or once the segments after it add up to remote.copy.lag.bytes.
-    This may read the segment's time index.
+    The segment is due once it is older than remote.copy.lag.ms, or once the segments after it add up to
+    remote.copy.lag.bytes. This may read the segment's time index.
     """
     if config.copy_lag_ms == 0 or config.copy_lag_bytes == 0:
         return True
@@ -90,7 +91,9 @@ class SegmentCopier:
         self._error_throttle = LogThrottle(ERROR_INTERVAL_S)
         self._waiting_since_s: dict[Replica, float] = {}
         self._producers: dict[Replica, KnownProducers] = {}
-        """The producer state at the end of each replica's last copied segment. Kept only until its next copy begins."""
+        """The producer state at the end of each replica's last copied segment. An entry is kept only until the copy of
+        the replica's next segment begins.
+        """
 
     def schedule(self, replica: Replica) -> None:
         if self._next_end_offset(replica) is None or self._context.config.barnabas_read_only:
@@ -114,14 +117,16 @@ class SegmentCopier:
         return CopyLag(len(closed), sum(each.size for each in closed))
 
     def stalled_s(self, replica: Replica) -> float:
-        """Returns how many seconds the partition has been waiting for a segment copy, whatever the reason. The time
-        starts when a segment becomes due, and is reset whenever a copy finishes.
+        """Returns how many seconds the partition has been waiting for a segment to be copied to remote storage,
+        whatever the reason. The time starts when a segment becomes due, and is reset whenever a copy finishes.
         """
         now_s = self._context.clock.monotonic()
         return now_s - self._waiting_since_s.get(replica, now_s)
 
     def _next_end_offset(self, replica: Replica) -> int | None:
-        """Returns the end of the first closed segment that this broker has to copy."""
+        """Returns the end offset of the next closed segment that this broker must copy to remote storage, or None if
+        there is none.
+        """
         log = replica.log
         if not replica.state.is_leader or replica.is_stopped or not log.config.is_tiered or log.config.is_copy_disabled:
             return None
@@ -150,7 +155,9 @@ class SegmentCopier:
         )
 
     async def _step(self, replica: Replica) -> bool:
-        """Copies at most one segment. Returns whether the replica needs another step."""
+        """Copies at most one of the replica's segments to remote storage. Returns whether this should be called again
+        for the replica.
+        """
         known = self._producers.pop(replica, None)
         await self.quota.wait()
         # Checked again, because the leadership or the log may have changed in the queue or during the wait.

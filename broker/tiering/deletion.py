@@ -1,4 +1,5 @@
-"""Deletes remote segments: expired ones, failed copies, and all of a topic that was deleted or is no longer tiered.
+"""Deletes remote segments: expired ones, failed copies, and all segments of a topic that was deleted or is no longer
+tiered.
 
     raise the log start offset -> write DELETE_STARTED -> remove the objects -> write DELETE_FINISHED
 
@@ -7,9 +8,9 @@ that holds the topic's events. All progress is stored in `__remote_log_metadata`
 failure. The store is never listed: only objects that this cluster's metadata names are removed, and other clusters may
 share the prefix.
 
-A failed copy is deleted once another copy has its records, and twice `barnabas.tiered.failed.copy.delete.delay.ms` has
-passed. The delay is needed because a write that timed out may still arrive. If the cluster has a backup, segments are
-also kept for as long as the backup may need them.
+A failed copy is deleted only if another copy has its records. The deletion also waits for twice
+`barnabas.tiered.failed.copy.delete.delay.ms`. The delay is needed because a write that timed out may still arrive. If
+the cluster has a backup, segments are also kept for as long as the backup may need them.
 
 Counterpart: RemoteLogManager.RLMExpirationTask and deleteRemoteLogPartition, which makes a single attempt.
 """
@@ -70,14 +71,14 @@ class SegmentDeleter:
         )
         self._error_throttle = LogThrottle(ERROR_INTERVAL_S)
         self._disabled: set[Uuid] = set()
-        """The topics whose tiering this broker has seen being turned off."""
+        """The topics for which this broker has seen a configuration change that turned tiering off."""
 
     def on_configs(self, before: MetadataImage, after: MetadataImage, changed: Iterable[ConfigResource]) -> None:
         """Remembers the topics whose tiering this configuration change turns off, so that their remote segments can be
         deleted.
 
-        The controller accepts such a change only together with `remote.log.delete.on.disable`. That setting cannot
-        simply be read later, because the user may remove it before all objects are deleted.
+        The controller accepts such a change only together with `remote.log.delete.on.disable`. The topics must be
+        remembered, because the user may remove `remote.log.delete.on.disable` before all objects are deleted.
         """
         layers = self._context.layers()
         for resource in changed:
@@ -92,8 +93,8 @@ class SegmentDeleter:
                 self._disabled.add(new.id)
 
     def report(self) -> None:
-        """Reports the topics that are not tiered but still have remote segments, and whose segments are kept because no
-        setting confirms that they may be deleted.
+        """Reports the topics that are no longer tiered but still have remote segments. Their segments are kept, because
+        no setting confirms that they may be deleted.
         """
         context, details = self._context, {}
         self._disabled.intersection_update(context.image().topics.by_id)
@@ -223,8 +224,8 @@ class SegmentDeleter:
     # Deleting.
 
     async def _remove_objects(self, key: PartitionKey) -> bool:
-        """Deletes the objects of some segments in DELETE_STARTED, and returns whether more may be left. This is the
-        only place that removes recorded segments' objects.
+        """Deletes the objects of some remote segments that are in the state DELETE_STARTED. Returns whether more may be
+        left. No other code deletes the objects of segments that the remote log metadata lists.
         """
         due = _first_batch(filter(self._is_due, self._metadata.state.partition(*key).deleting.values()))
         if not due or not self._identity.may_be_right:

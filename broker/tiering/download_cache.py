@@ -1,7 +1,7 @@
-"""A cache of downloads, bounded in bytes and entries, that evicts the least recently used.
+"""A cache of downloads, bounded in bytes and entries, that evicts the least recently used entry.
 
-Concurrent requests for one key share a download. It continues when its callers give up, so that a client that retries
-makes progress however slow the store is. Failures are not cached.
+Concurrent requests for one key share a download. The download continues even if its callers give up, so that a client
+that retries makes progress however slow the store is. Failures are not cached.
 """
 
 from __future__ import annotations
@@ -100,8 +100,8 @@ class DownloadCache(Generic[V]):
             self._dispose(evicted)
 
     def trim(self) -> None:
-        """Evicts the entries that exceed the size limits or have been unused for too long. The most recently used entry
-        is never evicted for its size.
+        """Evicts entries while the cache exceeds its size limits, and also evicts those that have been unused for too
+        long. The most recently used entry is never evicted because of a size limit.
         """
         evicted: list[V] = []
         limits, now = self.limits, self._clock.monotonic()

@@ -13,7 +13,8 @@ from storage.remote.segment_metadata import RemoteSegment
 
 ATTEMPTS_MAX: Final = 20
 """After this many failed uploads of one segment, new attempts reuse the remote segment ids of the old attempts. With
-the default intervals, the oldest attempt can no longer complete by then, so its id is safe to reuse."""
+the default retry intervals, the oldest attempt is by then too old to complete late, so its id is safe to reuse.
+"""
 
 
 class FailedCopies:

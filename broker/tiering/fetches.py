@@ -1,14 +1,14 @@
 """The remote reads of Fetch requests.
 
-A fetch never waits for the store itself. It starts a read, and treats the partition as one without data. The read
-outlives the fetch, and its result is kept for the same or a later fetch. So other partitions are not delayed, and a
-consumer makes progress however slow the store is. Apache Kafka discards a result that comes after
-remote.fetch.max.wait.ms.
+A fetch never waits for the store itself. It starts a read from remote storage, and meanwhile treats the partition as
+having no data. The read outlives the fetch, and its result is kept for the same fetch or a later one. So other
+partitions are not delayed, and a consumer makes progress however slow the store is. Apache Kafka discards a result that
+comes after remote.fetch.max.wait.ms.
 
 A result holds blocks on the disk, which count against the cache's size. If other reads wait for that space, a result is
 dropped once its consumer seems gone: that is, when the consumer has been silent for twice its longest known pause
-between fetches. A slow consumer may lose its first result this way. But its next fetch shows how long it pauses, so
-later results are kept long enough.
+between fetches. A slow consumer may lose its first result this way. But that consumer's next fetch shows how long it
+pauses, so later results are kept long enough.
 
 Counterpart: DelayedRemoteFetch, RemoteLogReader.
 """
@@ -31,21 +31,27 @@ logger = logging.getLogger(__name__)
 
 PAUSE_MIN_S: Final = 2.5
 PAUSE_MAX_S: Final = 900.0
-"""The upper limit for a consumer's estimated pause between fetches. `PAUSE_MIN_S` is the lower limit."""
+"""The upper limit for the estimated time between a consumer's fetches. That estimate decides how long the result of a
+remote read is kept for the consumer. `PAUSE_MIN_S` is the lower limit.
+"""
 TAKEN_EXPIRY_S: Final = 1.0
-"""How long the result of a remote read is kept after a fetch has used it. The same fetch may need it again: if one of
-its partitions has to wait for the disk, the fetch then rereads all of them."""
+"""How long the result of a remote read is kept after a fetch has used it. The same fetch may need the result again,
+because a fetch rereads all its partitions if one of them had to wait for the disk.
+"""
 SWEEP_S: Final = 1.0
 KNOWN_MAX: Final = 20_000
-"""The size limit for each of three collections of remote reads: those that wait to start, those that have finished but
-were not used by a fetch yet, and those that were dropped but are still remembered."""
+"""The size limit for each of three collections of remote reads: reads that wait to start, finished reads that no fetch
+has used yet, and abandoned reads that are still remembered.
+"""
 BLOCKS_PER_READ: Final = 2
-"""The cache blocks reserved for a running read. A read must hold its first batch, which may cross a block boundary."""
+"""The number of cache blocks that a running remote read reserves. The read needs at least its first record batch in the
+cache, and that batch may span two blocks.
+"""
 BATCHED_ABOVE: Final = 32
 BATCH_S_PER_READ: Final = 0.0002
 BATCH_MAX_S: Final = 0.2
 """The longest time that a finished remote read waits, so that several results can be handed to the waiting fetches
-together. That saves work, because a fetch checks all its partitions each time a result wakes it.
+together. That saves work, because a waiting fetch checks all its partitions each time that it is woken.
 """
 
 _ReadKey = tuple[Replica, int, bool]
@@ -59,9 +65,9 @@ class _Read:
         self.max_bytes = max_bytes
         self.asked_s = now_s
         self.pause_s = PAUSE_MIN_S
-        """The longest time so far between two fetches that asked for this read."""
+        """The longest time so far between two consecutive Fetch requests that asked for this remote read."""
         self.truncations = 0
-        """The log's number of truncations when the read started."""
+        """How many times the log had been truncated when the remote read started."""
         self.held_bytes = 0
         self.result: RemoteRecords | ErrorCode | None = None
 
@@ -89,8 +95,8 @@ class PendingFetches:
         self._reader = reader
         self._cache = cache
         self._waiting: OrderedDict[_ReadKey, _Read] = OrderedDict()
-        """The reads that have not started. They start in order of arrival, so that a consumer of many partitions cannot
-        starve the others.
+        """The remote reads that have not started yet. They start in order of arrival, so that a consumer of many
+        partitions cannot starve the others.
         """
         self._running: dict[_ReadKey, _Read] = {}
         self._finished: dict[_ReadKey, _Read] = {}

@@ -1,9 +1,10 @@
-"""Finds where a follower continues when the leader has its next record in remote storage only.
+"""Finds the offset at which a follower continues fetching, when the leader has the follower's next record only in
+remote storage.
 
 The follower needs a remote segment that ends at or after the leader's local start, and takes the leader epochs and the
-producers from it. The leader confirms that the segment is part of its log; Apache Kafka checks only one of its offsets.
-With follower.fetch.last.tiered.offset.enable, an empty follower also skips the leader's local segments that are copied
-(KIP-1023). Counterpart: TierStateMachine.
+producer state from that segment. The leader confirms that the segment is part of its log. Apache Kafka checks only one
+of the segment's offsets. With follower.fetch.last.tiered.offset.enable, an empty follower also skips the leader's local
+segments that are already copied to remote storage (KIP-1023). Counterpart: TierStateMachine.
 """
 
 from __future__ import annotations

@@ -2,11 +2,11 @@
 
 The metadata entry for a copy proves only that some broker once uploaded it to the store in its own configuration. The
 objects may be gone by now, or this broker may have another store or no permission to read. So every replica checks each
-copy just before it deletes its segment, and waits for no other broker. If a copy is missing or wrong, the leader copies
-the segment again. The first copy stays in the metadata, because it may still exist in another store.
+copy just before it deletes the local segment, without waiting for any other broker. If a copy is missing or wrong, the
+leader copies the segment again. The first copy stays in the metadata, because it may still exist in another store.
 
-Local retention also closes an active segment that is past its limit. If a copied segment has a timestamp in the future,
-its age is taken from the file's modification time instead.
+Local retention also closes an active segment that is past the local retention limit. If a copied segment has a
+timestamp in the future, its age is taken from the file's modification time instead.
 
 Apache Kafka does not check the copies, and relies on the metadata alone.
 """
@@ -27,14 +27,14 @@ from protocol.ids import Uuid
 from storage.remote.errors import DamagedCopyError, StoreError
 
 CHECKED_AT_ONCE: Final = 32
-"""The most remote copies that are verified before their local segments are deleted. The number is small so that each
-check is still recent at the deletion.
+"""The most remote copies that are verified in one step, before their local segments are deleted. The number is small,
+so that little time passes between a copy's check and the deletion.
 """
 CONCURRENCY: Final = 2
 RETRY_S: Final = 5.0
 COPIES_MAX: Final = 3
-"""The most remote copies of one segment, counting lost ones. Without a limit, a store that loses every object would
-cause endless uploads.
+"""The most times that one segment is copied to remote storage, including copies that were lost. Without a limit, a
+store that loses every object would cause endless uploads.
 """
 
 
@@ -86,8 +86,8 @@ class LocalRetention:
             return False
 
         def find_verified_end() -> int:
-            """Returns the offset up to which segments may be deleted now. It is 0 if the log was moved or truncated
-            after its copies were checked.
+            """Returns the offset up to which local segments may be deleted now. The result is 0 if the log was moved or
+            truncated after its remote copies were checked.
             """
             is_same = replica.log is log and log.truncations == truncations
             return self._context.limit_to_difference(replica, checked_end) if is_same else 0
@@ -96,8 +96,8 @@ class LocalRetention:
         return deleted > 0 and failure is None and checked_end < due_end
 
     async def _due_end(self, replica: Replica) -> int:
-        """Returns the offset up to which local retention wants to delete segments. It trusts the metadata about their
-        remote copies, which the caller must still verify.
+        """Returns the offset up to which local segments are due for deletion by local retention. This trusts what the
+        remote log metadata says about their remote copies, so the caller must still verify those copies.
         """
         log = replica.log
         copied_end = self._metadata.segments_of(replica).copied_end(
@@ -109,7 +109,7 @@ class LocalRetention:
 
     async def _check_copies(self, replica: Replica, due_end: int) -> tuple[int, _Failure | None]:
         """Verifies the remote copies up to `due_end`, a limited number at a time. Returns the offset below which all
-        are good, and the failure that stopped the check, if any.
+        copies are intact, and the failure that stopped the check, if any.
         """
         log = replica.log
         offset, checked = max(log.local_start_offset, log.log_start_offset), 0

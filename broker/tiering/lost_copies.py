@@ -1,4 +1,5 @@
-"""Makes a leader copy a segment again if the store has lost it, while the disk still has it.
+"""Makes a leader upload a segment again if the object store has lost the copy, and the segment is still on the local
+disk.
 
 The backup's checks and `topic verify` report lost copies. The leader confirms each report by reading the copy itself,
 because the report may be outdated, or come from a broker that uses another store. The lost copy stays in the metadata,
@@ -39,9 +40,8 @@ class LostCopies:
         self._on_found = on_found
         self._suspects: dict[Replica, set[Uuid]] = {}
         self._lost: dict[Replica, set[Uuid]] = {}
-        """The ids of each leader's remote segments that are confirmed lost.
-
-        It lists only segments that are still on the local disk.
+        """For each leader replica, the ids of its remote segments that are confirmed lost. Only segments that are still
+        on the local disk are listed.
         """
         self.queue = WorkQueue("a check of lost remote segments", self._step, lambda: CONCURRENCY)
 

@@ -1,7 +1,7 @@
 """Creates the components of tiered storage, and schedules their work.
 
 A round goes through all tiered replicas, every remote.log.manager.task.interval.ms and soon after changes of the
-cluster's metadata. It decides from the current state alone, so work that failed is simply found again. Nothing here
+cluster's metadata. Each round decides from the current state alone, so it simply finds failed work again. Nothing here
 holds up the node's start: `__remote_log_metadata` is loaded while the node serves. Counterpart: RemoteLogManager.
 """
 
@@ -41,14 +41,14 @@ from storage.remote.segment_metadata import SegmentEvent, SegmentState
 logger = logging.getLogger(__name__)
 
 SHORTEST_PAUSE_S: Final = 1.0
-"""The minimum pause between two rounds of tiering work when a metadata change triggers the second one. A shorter
-configured interval takes precedence.
+"""The minimum pause between two rounds of tiering work, if a metadata change triggers the second round. If the
+configured interval between rounds is shorter, that interval applies instead.
 """
 
 
 class RemoteLogManager:
     """Runs tiered storage on a broker. It implements `RemoteTier`, and is a metadata publisher that must be installed
-    after the one for replicas.
+    after `ReplicaPublisher`.
     """
 
     def __init__(self, context: TieringContext, storage: RemoteStorageManager, known: KnownStoreFile) -> None:

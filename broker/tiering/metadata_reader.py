@@ -1,9 +1,9 @@
 """Follows all partitions of `__remote_log_metadata`, and applies their committed records to a `RemoteLogState`.
 
-One task per leader reads that leader's partitions: from the logs if it is this broker, else with Fetch requests. The
-records are applied in time slices, while the node serves. A partition is *loaded* once it has been read up to the end
-offset that its leader reported after this broker started. Until then, a segment that is missing from the state may
-still exist.
+One task per leader reads that leader's partitions: from the local logs if the leader is this broker, and otherwise with
+Fetch requests. The records are applied in time slices, while the node serves. A partition is *loaded* once it has been
+read up to the end offset that its leader reported after this broker started. Until then, a remote segment may exist
+although the `RemoteLogState` does not list it.
 
 Counterpart: ConsumerTask, which reads only the partitions of its replicas, and starts over for each new replica.
 """
@@ -54,8 +54,8 @@ class Cursor:
         self.leader_epoch = -1
         self.offset = 0
         self.end_offset: int | None = None
-        """The end offset that the leader first reported; None until then. The partition is loaded once it is read up to
-        here.
+        """The partition's end offset as its leader first reported it, or None before that report. The partition counts
+        as loaded once it has been read up to this offset.
         """
 
     @property
@@ -77,8 +77,8 @@ class _Leader(Protocol):
 
 class MetadataReader:
     def __init__(self, context: TieringContext, on_change: Callable[[SegmentEvent | None], None]) -> None:
-        """Creates an idle reader. `on_change` is called with each new event of a partition that is already loaded. It
-        is called with None when a partition has finished loading, or when reading starts over.
+        """Creates an idle reader. `on_change` is called with each new event of a partition that is already loaded.
+        `on_change` is called with None when a partition has finished loading, or when reading starts over.
         """
         self._context = context
         self._on_change = on_change
@@ -94,11 +94,15 @@ class MetadataReader:
 
     @property
     def is_complete(self) -> bool:
-        """Whether the state has every record that was committed before this broker started."""
+        """Whether this reader has applied every record of `__remote_log_metadata` that was committed before this broker
+        started.
+        """
         return bool(self.cursors) and all(each.is_loaded for each in self.cursors) and not self.has_unreadable_records
 
     def follow(self, topic: TopicImage | None) -> None:
-        """Starts and stops the reading tasks to match the topic's current partitions and leaders."""
+        """Starts and stops the reading tasks, so that they match the current partitions and leaders of
+        `__remote_log_metadata`.
+        """
         if topic is self.topic:
             return
         if self.topic is not None and (topic is None or topic.id != self.topic.id):

@@ -1,7 +1,8 @@
 """`__remote_log_metadata`: creates the topic, writes events to it, and offers the state that its records describe.
 
-A write returns once the broker's own reader has applied it, so the state never holds anything uncommitted. A write that
-is retried may be stored twice, even after later ones; the state ignores such records.
+A write returns once the broker's own reader has read the events back and applied them, so the state never holds
+anything uncommitted. A retried write may be stored twice, and the duplicate may even follow later writes. The state
+ignores such duplicates.
 
 The topic ignores `compact` in `cleanup.policy`. Its records are synced to disk before they are committed, so a power
 failure cannot lose the metadata of a copy whose local segment has been deleted.
@@ -44,8 +45,8 @@ _ID_WORDS: Final = Struct(">4I")
 
 
 def metadata_partition(topic_id: Uuid, partition: int, partitions: int) -> int:
-    """Returns the partition of `__remote_log_metadata` that holds the events of a user's partition. As in Kafka, it is
-    the murmur2 hash of Java's hash code.
+    """Returns the partition of `__remote_log_metadata` that holds the events of a user's partition. As in Kafka, the
+    choice is based on the murmur2 hash of the user partition's Java hash code.
     """
     words = _ID_WORDS.unpack(topic_id)
     code = 1
@@ -94,11 +95,15 @@ class MetadataTopic:
         return bool(cursors) and cursors[metadata_partition(*key, len(cursors))].is_loaded
 
     def is_complete_for(self, key: PartitionKey) -> bool:
-        """Whether the partition's remote segments are fully known: loaded, and with no unreadable metadata record."""
+        """Whether the partition's remote segments are fully known: their metadata has been loaded, and none of its
+        records was unreadable.
+        """
         return self.is_loaded(key) and not self._reader.has_unreadable_records
 
     def segments_of(self, replica: Replica) -> RemotePartition:
-        """Returns the remote segments of the replica's partition. Raises ApiError while they are not loaded yet."""
+        """Returns the remote segments of the replica's partition. Raises ApiError if their metadata has not been loaded
+        yet.
+        """
         key = key_of(replica)
         if not self.is_loaded(key):
             raise ApiError(ErrorCode.REPLICA_NOT_AVAILABLE, f"{REMOTE_LOG_METADATA_TOPIC} is not loaded yet")
@@ -117,7 +122,7 @@ class MetadataTopic:
     # Changes.
 
     async def create(self) -> None:
-        """Makes one attempt to create the topic, and logs a failure."""
+        """Makes one attempt to create the topic `__remote_log_metadata`. A failure is logged."""
         config = self._context.config
         plan = plan_metadata_topic(config, len(self._context.image().cluster.brokers))
         topic = CreateTopicsRequest.CreatableTopic(
@@ -141,7 +146,9 @@ class MetadataTopic:
             self._creation.failed(f"{result.error_message} ({ErrorCode(result.error_code).name})")
 
     async def write(self, events: Sequence[SegmentEvent]) -> None:
-        """Writes up to EVENTS_PER_BATCH events of one partition. After ApiError, they may still take effect."""
+        """Writes up to EVENTS_PER_BATCH events about one partition's remote segments to `__remote_log_metadata`. If
+        this raises ApiError, the events may have been written anyway.
+        """
         now_ms = self._context.clock.wall_ms()
         batch = build_batch(Record(number, now_ms, None, encode_event(each)) for number, each in enumerate(events))
         cause: object = "no response"

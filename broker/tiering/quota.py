@@ -26,9 +26,8 @@ class ByteQuota:
         self._burst_s = (samples - 1) * sample_s
         self._clock = clock
         self._used = 0.0
-        """The token bucket's fill level at `_updated_s`, in bytes.
-
-        Each transfer adds to it, and it drains at the rate limit.
+        """The number of transferred bytes that still count against the limit, as of `_updated_s`. Each transfer adds to
+        this number, and it decreases over time at the limit's rate.
         """
         self._updated_s = clock.monotonic()
         self._throttle_times = Average()
@@ -52,7 +51,7 @@ class ByteQuota:
         self._updated_s = now_s
 
     async def wait(self) -> None:
-        """Waits until the rate is within the limit, which may change meanwhile."""
+        """Waits until the transfer rate is within the limit. The limit may change during the wait."""
         while throttle_ms := self.throttle_ms():
             await asyncio.sleep(min(throttle_ms / 1000, RECHECK_S))
 

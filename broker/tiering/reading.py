@@ -1,8 +1,10 @@
-"""Reads a tiered log below its local start: records with their aborted transactions, and offsets by timestamp.
+"""Reads a tiered log below its local log start offset: records with their aborted transactions, and offsets by
+timestamp.
 
 Unlike in Apache Kafka, a read ends where its segment diverges from the log, so a consumer never gets records that an
-unclean election has discarded. A missing segment or a failing store is a retriable error, never OFFSET_OUT_OF_RANGE,
-after which a consumer would skip records. Counterpart: RemoteLogManager.read and findOffsetByTimestamp.
+unclean election has discarded. A missing segment or a failing store is a retriable error. It is never
+OFFSET_OUT_OF_RANGE, because a consumer would then skip records. Counterpart: RemoteLogManager.read and
+findOffsetByTimestamp.
 """
 
 from __future__ import annotations
@@ -42,7 +44,7 @@ request to a failing store.
 """
 PREFETCHES_MAX: Final = 4
 PREFETCH_BYTES: Final = 4 << 20
-"""The distance from the end of a segment at which a read starts downloading the next segment."""
+"""When a remote read gets within this many bytes of the end of its segment, it starts downloading the next segment."""
 FAILURE_REPORTED_S: Final = 60.0
 
 
@@ -171,10 +173,10 @@ class RemoteLogReader:
 
     @contextmanager
     def _skipping_replaced(self, replica: Replica, segment: RemoteSegment, damaged: set[Uuid]) -> Iterator[None]:
-        """A context manager for reading `segment` that suppresses DamagedCopyError if the segment has a replacement,
-        that is, if other remote segments have all its records.
+        """A context manager for reading `segment`. It suppresses DamagedCopyError if other remote segments have all the
+        records of `segment`.
 
-        In either case, the id of a damaged segment is added to `damaged`.
+        The id of a damaged segment is added to `damaged`, whether or not the error is suppressed.
         """
         try:
             yield
@@ -202,7 +204,9 @@ class RemoteLogReader:
                 task.add_done_callback(self._prefetches.discard)
 
     async def _aborted(self, replica: Replica, start_offset: int, upper_bound: int) -> Sequence[AbortedTransaction]:
-        """Returns the aborted transactions with records in the range. Their markers may be in any later segment."""
+        """Returns the aborted transactions that have records between `start_offset` and `upper_bound`. Their abort
+        markers may be in any later segment, remote or local.
+        """
         log = replica.log
         # Taken together, because local retention may move the border during the search.
         local = log.aborted_transactions(start_offset, upper_bound)
@@ -271,8 +275,8 @@ class RemoteLogReader:
     async def offset_of_max_timestamp(self, replica: Replica) -> TimestampAndOffset | None:
         """Returns the offset and timestamp of the record with the largest timestamp.
 
-        Unlike in Apache Kafka, remote segments are included, so that tiering does not change the result, and records
-        below the log start offset are left out.
+        There are two differences from Apache Kafka. Remote segments are included, so that tiering does not change the
+        result. And records below the log start offset are left out.
         """
         log, limit = replica.log, replica.settings.rules.max_decompressed_bytes
         with self._reporting_errors(replica):

@@ -1,7 +1,7 @@
-"""Keeps the start and the leader epochs of each tiered log consistent with its remote segments.
+"""Keeps the log start offset and the leader epochs of each tiered log consistent with its remote segments.
 
-The logic is in `storage/remote/remote_part.py`. It goes through the metadata of all remote segments of a partition, so
-a log is inspected again only after something has changed, or while it has a problem.
+The logic is in `storage/remote/remote_part.py`. That logic goes through the metadata of all remote segments of a
+partition. So a log is inspected again only after something has changed, or while it has a problem.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ class RemoteParts:
 
     def unreferenced(self, replica: Replica) -> Sequence[RemoteSegment]:
         """Returns the remote segments that hold records which are not part of the replica's log. An unclean election
-        can leave such segments. The result is from the log's last inspection.
+        can leave such segments. The result dates from the last time that the log was compared with its remote segments.
         """
         found = self._inspections.get(replica)
         return () if found is None else found.unreferenced
@@ -71,10 +71,10 @@ class RemoteParts:
         await self._apply(replica, part)
 
     def _inputs(self, replica: Replica) -> tuple[object, ...]:
-        """Returns the values on which the inspection of a log's remote segments depends. If they change, the log is
-        inspected again.
+        """Returns the values on which the comparison of a log with its remote segments depends. If they change, the log
+        is compared again.
 
-        New uploads and this replica's own deletions are left out, because they do not require a new inspection.
+        New uploads and this replica's own deletions are left out, because they do not require a new comparison.
         """
         log, state = replica.log, self._metadata.state
         deleted_end = state.deleted_ends.get(key_of(replica), 0)
@@ -91,10 +91,10 @@ class RemoteParts:
             await advance_log_start(replica, replica.state.leader_epoch, part.start_offset)
 
     def report(self, other_gaps: dict[str, str]) -> None:
-        """Reports the gaps and unreferenced remote segments of the logs that this broker leads, together with
-        `other_gaps`.
+        """Reports two kinds of problem in the tiered logs that this broker leads: gaps in their offsets, and remote
+        segments that are not part of the log. The gaps in `other_gaps` are reported too.
 
-        It also drops the inspections of logs that are stopped or no longer tiered.
+        It also drops the cached results for logs that are stopped or no longer tiered.
         """
         self._inspections = {
             replica: found

@@ -1,8 +1,9 @@
-"""Collects the data that is copied with a closed segment. It blocks, and works on any thread.
+"""Collects the data that is copied to remote storage with a closed segment. The functions block on the disk, and may
+run on any thread.
 
-The indexes come from the segment, because their files are completed only by the next flush. The producer snapshot at
-the segment's end may be missing or torn, for example after a crash. Apache Kafka then stops copying the partition for
-good; here it is rebuilt from an earlier snapshot and the batches.
+The indexes come from the segment object, because the index files are completed only by the next flush. The producer
+snapshot at the segment's end may be missing or torn, for example after a crash. Apache Kafka then stops copying the
+partition for good. This module rebuilds the snapshot from an earlier snapshot and the batches.
 """
 
 from __future__ import annotations
@@ -41,7 +42,7 @@ class KnownProducers(NamedTuple):
     """The producer snapshot at `offset`, kept from the copy of the previous segment.
 
     If the next segment's snapshot is missing, it is rebuilt from this one. Otherwise a series of segments without
-    snapshots would each be rebuilt from the same old snapshot, which takes quadratic time.
+    snapshots would each need a rebuild from the same old snapshot, which takes quadratic time.
     """
 
     offset: int

@@ -44,7 +44,7 @@ class RemoteSlice(NamedTuple):
     size: int
     first_batch_size: int
     upper_bound_offset: int
-    """An offset that is higher than every offset in the slice."""
+    """An offset that is higher than every offset in these batches."""
 
 
 class _Batch(NamedTuple):
@@ -63,8 +63,8 @@ class SegmentReader:
         self._index = index
         self._executor = executor
         self._held: dict[int, Block] = {}
-        """The cache blocks of the current batch and of later ones, by block number. Holding them here keeps them usable
-        if the cache evicts them.
+        """The cache blocks that hold the record batch being read and the batches after it, by block number. These
+        references keep the blocks usable even if the cache evicts them.
         """
         self._buffer: Buffer = b""
         self._buffer_position = 0
@@ -74,11 +74,11 @@ class SegmentReader:
         return SegmentReader(self._segment, self._blocks, OffsetIndex(self._segment.start_offset), self._executor)
 
     async def read(self, offset: int, max_bytes: int, end_offset: int) -> RemoteSlice | None:
-        """Reads whole batches, starting with the one that contains `offset`, or else the next one. Returns None if the
-        segment ends before `offset`.
+        """Reads whole batches, starting with the batch that contains `offset`. If no batch contains it, the read starts
+        with the next batch. Returns None if the segment ends before `offset`.
 
-        It waits only for the first batch to be downloaded. Further batches are included if they are cached and fit into
-        `max_bytes`. Only batches that end below `end_offset` are returned, so the slice may be empty.
+        The read waits only for the first batch to be downloaded. Further batches are included if they are cached and
+        fit into `max_bytes`. Only batches that end below `end_offset` are returned, so the slice may be empty.
 
         Leading batches without records are skipped, because clients such as KafkaJS do not advance if a response has
         only empty batches.
@@ -104,7 +104,7 @@ class SegmentReader:
     async def first_at_or_after(
         self, timestamp: int, from_offset: int, start_offset: int, max_decompressed_bytes: int
     ) -> TimestampAndOffset | None:
-        """Finds the first record from `start_offset` on that is not older than `timestamp`.
+        """Finds the first record at or after `start_offset` whose timestamp is at least `timestamp`.
 
         The search begins at `from_offset`, which comes from the time index.
         """
@@ -126,7 +126,9 @@ class SegmentReader:
         return None
 
     async def largest_timestamp(self, start_offset: int, end_offset: int, max_decompressed_bytes: int) -> int:
-        """Returns the largest timestamp of the records in the range, or NO_TIMESTAMP."""
+        """Returns the largest timestamp of the records between `start_offset` and `end_offset`, or NO_TIMESTAMP if
+        there is none.
+        """
         position, largest = await self._search_start(start_offset), NO_TIMESTAMP
         while position < self._blocks.size:
             self._release_before(position)
@@ -143,7 +145,9 @@ class SegmentReader:
         return largest
 
     async def _skip_empty_batches(self, batch: _Batch, end_offset: int) -> _Batch:
-        """Returns the first batch from this one on that has records, or else the last one below `end_offset`."""
+        """Returns the first batch that has records, starting with `batch`. If all batches below `end_offset` are empty,
+        returns the last of them.
+        """
         size = self._blocks.size
         while batch.max_timestamp is not None and batch.end == batch.position + HEADER_BYTES < size:
             following = await self._batch_at(batch.end)
@@ -189,14 +193,15 @@ class SegmentReader:
     async def _search_start(self, offset: int) -> int:
         """Returns the file position at which to start searching for an offset.
 
-        It comes from the offset index. If that entry points past the offset, the index is wrong, and the result is 0.
+        The position comes from the segment's offset index. If the index entry points past the offset, the index is
+        wrong, and the result is 0.
         """
         position = self._index.lookup(offset)
         return position if not position or (await self._batch_at(position)).base_offset <= offset else 0
 
     def _cached_end(self, start: int, limit: int) -> int:
-        """Returns the position up to which the bytes from `start` are cached, at most `limit`, and pins their
-        blocks.
+        """Returns the file position up to which the segment is cached without interruption from `start`, but at most
+        `limit`. It also keeps references to those cache blocks, so that they stay usable if they are evicted.
         """
         block_bytes = self._blocks.block_bytes
         for number in range(start // block_bytes, -(-limit // block_bytes)):
@@ -207,8 +212,8 @@ class SegmentReader:
         return limit
 
     async def _end_of_batches(self, first: _Batch, limit: int, end_offset: int) -> tuple[int, int]:
-        """Finds how far a read that starts with the batch `first` can go. It may include only whole batches that end by
-        the file position `limit` and have offsets below `end_offset`.
+        """Finds how far a read that starts with the batch `first` can go. The read may include only whole batches that
+        end by the file position `limit` and have offsets below `end_offset`.
 
         Returns the file position after the last such batch, and an offset that is above all offsets in the read.
         """

@@ -1,4 +1,6 @@
-"""Reports the remote size and the copy lag of the tiered partitions that this broker leads, for tools."""
+"""Reports the tiering status to tools: the size in remote storage and the copy lag of each tiered partition that this
+broker leads.
+"""
 
 from __future__ import annotations
 

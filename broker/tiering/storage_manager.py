@@ -1,13 +1,14 @@
 """Copies, reads and deletes remote segments, through the node's I/O process and two caches.
 
-It also checks the store at the start and after a failure, until the check succeeds. So a wrong bucket or an outage is
-logged once and with its cause, and `doctor` can show it. Counterpart: RemoteStorageManager and RemoteIndexCache.
+It also runs a health check of the object store, at startup and after a failure, and repeats the check until it
+succeeds. So a wrong bucket or an outage is logged once and with its cause, and `doctor` can show it. Counterpart:
+RemoteStorageManager and RemoteIndexCache.
 
 A request is repeated if it fails, or if its connection is idle for 30 seconds
 (`rsm.config.storage.s3.api.call.attempt.timeout`). So an upload finishes on a slow link, and one failed part does not
-restart its segment. Outside of Linux, an upload that hangs is repeated only after 22 minutes. The memory of the I/O
-process grows with `remote.log.reader.threads` and `rsm.config.chunk.size`, and with compression and encryption. MinIO
-and folders refuse topic names of over 232 characters.
+restart the upload of the whole segment. Outside of Linux, an upload that hangs is repeated only after 22 minutes. The
+memory of the I/O process grows with `remote.log.reader.threads` and `rsm.config.chunk.size`, and with compression and
+encryption. MinIO and folders refuse topic names of over 232 characters.
 """
 
 from __future__ import annotations
@@ -64,8 +65,8 @@ logger = logging.getLogger(__name__)
 
 
 class RemoteStorageManager:
-    """Copies, reads and deletes remote segments. Its coroutines raise StoreError, and ApiError(CORRUPT_MESSAGE) for a
-    damaged batch.
+    """Copies, reads and deletes remote segments. Its coroutines raise StoreError if the object store fails, and
+    ApiError(CORRUPT_MESSAGE) for a damaged batch.
     """
 
     def __init__(
@@ -77,10 +78,11 @@ class RemoteStorageManager:
         self._config = config
         self.settings = settings = store_settings(config())
         self.last_error: str | None = None
-        """Why the latest check of the store failed."""
+        """Why the latest health check of the object store failed, or None if it did not fail."""
         self.is_usable = True
-        """Whether the last health check could write to the store and read from it. If False, no copy is started,
-        because it would only add a failed attempt to the metadata."""
+        """Whether the last health check could write to the object store and read from it. If False, no segment is
+        copied, because that would only add a failed attempt to the remote log metadata.
+        """
         self.on_usable: Callable[[], None] = lambda: None
         self.on_missing_object: Callable[[], None] = lambda: None
         self._client = client
@@ -97,8 +99,8 @@ class RemoteStorageManager:
         self._may_write = True
 
     def start(self, *, may_write: bool) -> None:
-        """Starts checking the store in the background. Without `may_write`, the check lists objects instead of writing
-        one.
+        """Starts the health check of the object store in the background. The check normally writes an object. If
+        `may_write` is False, it lists objects instead.
         """
         self._is_checking_enabled, self._may_write = True, may_write
         self._start_check(0)
@@ -117,14 +119,18 @@ class RemoteStorageManager:
         return min(limit, self.settings.upload_bytes_per_second or limit)
 
     async def update_upload_limit(self) -> None:
-        """Passes a changed limit on to the running copies, which may last for hours."""
+        """Applies a changed upload rate limit to the segment copies that are already running, since a copy may last for
+        hours.
+        """
         if self._running_copies and self._sent_upload_limit != (limit := self._upload_limit):
             with suppress(StoreError):
                 await self._run(LimitUploads(limit), Lane.CONTROL)
                 self._sent_upload_limit = limit
 
     async def copy_segment(self, segment: RemoteSegment, source: File | bytes, indexes: SegmentIndexes) -> bytes | None:
-        """Uploads a segment, and returns its custom metadata. After a failure, the caller deletes the segment."""
+        """Uploads a segment, and returns its custom metadata. If the upload fails, the caller must delete the partly
+        uploaded remote segment.
+        """
         name, settings = segment_name(segment), self.settings
         content, files = (source, ()) if isinstance(source, bytes) else (None, (source,))
         fields = manifest_fields(segment)
@@ -163,7 +169,7 @@ class RemoteStorageManager:
 
     async def read(self, segment: RemoteSegment, offset: int, max_bytes: int, end_offset: int) -> RemoteSlice | None:
         """Reads whole batches of a remote segment from `offset` on, as `SegmentReader.read` does. If the index leads to
-        a damaged batch, it scans the segment from its start.
+        a damaged batch, the segment is scanned from its start instead.
         """
         reader = await self._reader(segment)
         try:

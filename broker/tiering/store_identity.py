@@ -1,13 +1,13 @@
 """Prevents copies and deletions in a store that is not this cluster's, such as an empty mount point.
 
-The store contains an object with a random id, and each broker remembers that id. If the store has another id or none,
-it is still accepted as the cluster's store in three cases:
+The store contains an object with a random id, and each broker remembers that id. A store with a different id, or with
+no id, is still accepted as the cluster's store in three cases:
 
-- It has the newest segment that the remote log metadata lists. For a broker that remembers no id, any segment from a
-  small sample is enough.
+- The store has the newest segment that the remote log metadata lists. For a broker that remembers no id, any segment
+  from a small sample is enough.
 - The metadata lists no segments, and either the store has an id or the broker remembers none.
-- The operator has accepted it with `barnabas.tiered.accept.store`. That setting names one specific replacement, so it
-  can safely stay set.
+- The operator has accepted the store with `barnabas.tiered.accept.store`. That setting names one specific replacement,
+  so it can safely stay set.
 
 Apache Kafka has no counterpart.
 """
@@ -74,9 +74,9 @@ class StoreIdentity:
     def may_be_right(self) -> bool:
         """Whether uploads and deletions may be tried, because the object store may be this cluster's.
 
-        It is False once the store has turned out to be a different one. It is also False while the store cannot be
-        checked yet: the broker remembers no store id, and is still loading the remote log metadata. That delay does not
-        count as a failed upload.
+        The value is False once the store has turned out to be a different one. It is also False while the store cannot
+        be checked yet: the broker remembers no store id, and is still loading the remote log metadata. The wait for
+        this metadata does not count as a failed upload.
         """
         return not self.problem and (bool(self._known.store.id) or self._metadata.is_complete or not self._is_in_doubt)
 
@@ -84,9 +84,9 @@ class StoreIdentity:
         self._is_in_doubt = True
 
     def schedule(self) -> None:
-        """Queues a check of the store's id if the store's identity is in doubt.
+        """Queues a check of the object store's id, if it is not certain that the store is this cluster's.
 
-        There is no periodic check, so that an idle broker's I/O process can exit.
+        There is no periodic check, because that would keep an idle broker's I/O process from exiting.
         """
         # A broker that has not seen the accepted store would later accept any empty one in its place.
         if (accepted := self._context.config.barnabas_tiered_accept_store) != self._accepted:
@@ -107,7 +107,9 @@ class StoreIdentity:
         self._is_in_doubt = False
 
     async def _read_id(self) -> str | None:
-        """Reads the id from the store. Returns None if there is none, and an empty string if it is damaged."""
+        """Reads the id object from the object store. Returns None if the store has no such object, and an empty string
+        if the object is damaged.
+        """
         try:
             return uuid_to_string(uuid_from_string((await self._storage.read_object(self._key)).decode()))
         except ObjectNotFoundError:

@@ -23,11 +23,13 @@ from storage.remote.segment_format import KeyPair, SegmentFormat
 _BLOCK_BYTES_MAX: Final = 1 << 20
 """The maximum size of a cache block. It equals a consumer's usual fetch limit per partition.
 
-Larger blocks would slow down uncached reads, which wait for a whole block, and use more cache, since each partition
-being read keeps one.
+Larger blocks would slow down uncached reads, which wait for a whole block. They would also use more of the cache, since
+each partition that is being read keeps one block.
 """
 _BLOCKS_MIN: Final = 16
-"""The minimum number of blocks that the cache holds. A small cache uses smaller blocks to achieve that."""
+"""The minimum number of blocks that the cache of remote segments must be able to hold. A small cache uses smaller
+blocks to reach this number.
+"""
 _CACHE_BYTES_MIN: Final = 8192
 _CACHE_FILES_MIN: Final = 256
 _INDEX_CACHE_ENTRIES: Final = 4096
@@ -107,8 +109,8 @@ def _seconds(milliseconds: int) -> float:
 
 
 def _max_cache_files(cache_bytes: int) -> int:
-    """Returns the maximum number of cached blocks. Each takes a file descriptor, and logs and connections need most of
-    those.
+    """Returns the maximum number of cached blocks. The number is limited because each block takes a file descriptor,
+    and most descriptors are needed for logs and connections.
     """
     limit = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
     wanted = max(_CACHE_FILES_MIN, cache_bytes // _BLOCK_BYTES_MAX)
@@ -116,7 +118,9 @@ def _max_cache_files(cache_bytes: int) -> int:
 
 
 def tiered_location(config: NodeConfig) -> StoreLocation:
-    """Returns the store of a node with tiered storage. Raises StartupError."""
+    """Returns the location of the object store that the node's configuration sets for tiered storage. Raises
+    StartupError if that configuration is invalid.
+    """
     plugin, url = PluginSettings(config), config.barnabas_tiered_url
     try:
         location = parse_url(url) if url else _plugin_location(plugin)

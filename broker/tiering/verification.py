@@ -1,4 +1,6 @@
-"""Checks on request that the recorded objects of a partition exist, a few segments at a time (`topic verify`)."""
+"""Checks for `topic verify` that the object store has the objects of a partition's remote segments. Each request checks
+a few segments.
+"""
 
 from __future__ import annotations
 
@@ -18,8 +20,8 @@ from storage.remote.errors import DamagedCopyError, StoreError
 from storage.remote.segment_metadata import RemoteSegment
 
 SEGMENTS_AT_ONCE: Final = 8
-"""The number of segments verified per request. It fits a client's timeout even if each call to the store takes a
-second.
+"""The number of remote segments that one request of `topic verify` checks. The request then finishes within the
+client's timeout, even if each call to the object store takes a second.
 """
 
 
@@ -27,7 +29,7 @@ async def verify_part(
     metadata: MetadataTopic, storage: RemoteStorageManager, lost: LostCopies, replica: Replica, offset: int
 ) -> VerifiedPart:
     """Verifies the next few remote segments of a log from `offset` on, and returns the unreadable offset ranges. Raises
-    ApiError if this broker is not the leader, or the whole store fails.
+    ApiError if this broker is not the leader, or if the object store as a whole fails.
     """
     replica.check_leader()
     log, lineage = replica.log, lineage_of(replica.log)

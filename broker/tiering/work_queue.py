@@ -1,4 +1,6 @@
-"""Runs one step at a time for each of many partitions, round robin, with limited concurrency."""
+"""A work queue for many partitions. It runs one step of work for each partition in turn (round robin), with limited
+concurrency.
+"""
 
 from __future__ import annotations
 
