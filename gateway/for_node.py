@@ -1,7 +1,9 @@
-"""The process that a node starts at the first connection to its console, registry or REST proxy.
+"""The gateway process, which runs a node's console, schema registry and REST proxy.
+
+The node starts this process when the first HTTP client connects to one of these services.
 
 `broker/web/gateway.py` passes the process its listening sockets and a message that describes the services. Each service
-is created at its first request.
+is created when the first request for that service arrives.
 
 The process exits after a while without requests. It also exits when its standard input closes, which happens whenever
 the node stops or is killed. And it exits when a certificate is renewed, so that the next process uses the new one.
@@ -43,7 +45,10 @@ from gateway.http.server import Listener, serve
 from gateway.http.service import LazyService, Service
 
 QUIET_S: Final = 300.0
-"""The idle time after which the process exits. An open, visible page sends a request every few seconds."""
+"""How long the gateway process may be idle before it exits.
+
+A console page that is open and visible keeps the process alive, because the page sends a request every few seconds.
+"""
 CHECK_INTERVAL_S: Final = 5.0
 
 
@@ -63,9 +68,9 @@ class LaunchSpec(msgspec.Struct):
     base_path: str
     key: str
     advertised: list[tuple[str, int]] = []
-    """The advertised address of the node's listener to which the gateway connects.
+    """The advertised address of the Kafka listener that the gateway uses on its own node.
 
-    When metadata names this address, the gateway connects to the bootstrap address in `client` instead.
+    When a Metadata response names this address, the gateway connects to the bootstrap address in `client` instead.
     """
     client_addresses: list[tuple[str, int]] = []
     """The advertised addresses that the console may suggest to its users, the preferred one first.
@@ -73,7 +78,7 @@ class LaunchSpec(msgspec.Struct):
     Only listeners with the same security protocol as `client` are included.
     """
     is_generated: bool = False
-    """Whether `barnabas init` or `join` has set up the node."""
+    """Whether `barnabas init` or `barnabas join` has set up the node."""
 
     @property
     def scheme(self) -> str:
@@ -81,9 +86,9 @@ class LaunchSpec(msgspec.Struct):
 
 
 class _LogForwarder(logging.Handler):
-    """Sends this process's log records to the node.
+    """Sends the gateway process's log records to the node that started the process.
 
-    The node logs them, and keeps track of the requests that the registry has denied.
+    The node writes them to its own log. From these records, it also tracks the requests that the registry has denied.
     """
 
     def emit(self, record: logging.LogRecord) -> None:
@@ -157,7 +162,10 @@ def _console(spec: LaunchSpec, registry: LaunchSpec | None) -> Service:
 
 
 def _api(spec: LaunchSpec, registry: LaunchSpec | None, bound: tuple[str, int]) -> Service:
-    """Creates the registry or REST proxy for a node. Its properties file overrides the values from the node."""
+    """Creates the registry or REST proxy for a node.
+
+    Settings in the service's properties file override the values that the node supplies.
+    """
     api = APIS[spec.name]
     known = {f"{api.client}{key}": text for key, text in spec.client.items()}
     # A proxy without a name gives consumers the address that they used, which works outside a container too.
@@ -195,8 +203,9 @@ def wait_for_end(
 ) -> None:
     """Blocks until the gateway process should exit.
 
-    It should exit if the node is gone, a key store is renewed, or all services have been idle for `quiet_s`. If the
-    process has served nothing but a health check, it should exit as soon as that check succeeds.
+    The function returns when the node has stopped, when a key store file has been replaced, or when all services have
+    been idle for `quiet_s`. If the process has received only health checks, the function returns as soon as one
+    succeeds.
     """
     needed_s, request_count = clock(), 0
     while clock() - needed_s < quiet_s:

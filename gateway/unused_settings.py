@@ -1,4 +1,4 @@
-"""Finds the settings of a registry or a REST proxy that have no effect, so that a warning can name them. Pure."""
+"""Finds the settings of a schema registry or REST proxy that have no effect, so that a warning can list them. Pure."""
 
 from __future__ import annotations
 
@@ -17,14 +17,20 @@ OF_COMMAND: Final = (
     *("listeners", "port", "bootstrap.servers", "kafkastore.connection.url", "zookeeper.connect"),
     *("inter.instance.protocol", "schema.registry.inter.instance.protocol"),
 )
-"""The keys that only the commands `barnabas registry` and `barnabas rest` read. A node ignores them."""
+"""The settings that apply only to the standalone commands `barnabas registry` and `barnabas rest`.
+
+They are ignored if a node runs the service.
+"""
 _OF_HTTP: Final = (
     *("host.name", "advertised.listeners", "authentication.method"),
     *(f"access.control.allow.{each}" for each in ("origin", "methods", "headers")),
 )
 _OF_HTTPS: Final = (*STORE_KEYS, "ssl.client.auth", "ssl.client.authentication")
 _OF_TRUST: Final = tuple(key for key in STORE_KEYS if key.startswith("ssl.truststore."))
-"""The trust store keys, which also apply to HTTPS requests to a registry or a token issuer."""
+"""The trust store settings.
+
+Besides Kafka connections, they apply to HTTPS requests to a schema registry or an OAuth token issuer.
+"""
 _INHERITS: Final = re.compile(r"SASL_\w*INHERIT", re.IGNORECASE)
 
 
@@ -39,7 +45,7 @@ def unused_settings(
 ) -> list[str]:
     """Returns the keys in `properties` that have no effect.
 
-    `own` has the keys that the service itself reads. A key in it that ends with a dot stands for all keys with that
+    `own` has the keys that the service itself reads. A key in `own` that ends with a dot stands for all keys with that
     prefix.
     """
     used = {*own, *_OF_HTTP, *(_OF_HTTPS if has_https else ()), *(() if is_on_node else OF_COMMAND)}

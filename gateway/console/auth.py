@@ -14,7 +14,7 @@ from gateway.console.user_context import UserContext
 from gateway.http.logins import BEARER, WITH_PASSWORD, AuthenticatedUser, Credentials, Logins, Password
 
 CONTEXTS_MAX: Final = 100
-"""The most logins whose `UserContext` is cached. An evicted login gets a new context at its next request."""
+"""How many logins can have a cached `UserContext`. An evicted login gets a new context at its next request."""
 
 
 class Authenticator(Protocol):
@@ -22,7 +22,7 @@ class Authenticator(Protocol):
         """Returns which of the fields `user`, `password` and `bearer` the login form needs. Raises ClientError."""
 
     def user_context(self, credentials: Credentials) -> UserContext:
-        """Checks a request's credentials, and returns their user context.
+        """Checks a request's credentials, and returns the `UserContext` for that login.
 
         Raises LoginRefusedError, or another ClientError if the cluster is unavailable.
         """
@@ -45,7 +45,10 @@ class PasswordAuthenticator:
 
 
 class SaslAuthenticator:
-    """Logs users in with their Kafka credentials. Each gets its own user context, limited by the cluster's ACLs."""
+    """Logs users in with their Kafka credentials.
+
+    Each user gets separate Kafka clients, so the cluster's ACLs apply to that user's requests.
+    """
 
     def __init__(self, logins: Logins, new_context: Callable[[AuthenticatedUser, Credentials], UserContext]) -> None:
         self._logins = logins

@@ -1,7 +1,7 @@
 """Serves the console under a path prefix, such as /kafka, behind a reverse proxy.
 
-All other code writes URLs as if the console were at the root. This module removes the prefix from requests, and adds it
-to the links of pages, to redirects and to cookies.
+All other code writes URLs as if the console were at the root. This module removes the prefix from requests, and adds
+the prefix to links in pages, to redirects and to cookie paths.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ def prefix_links(html: str, base_path: str) -> str:
 class BasePathMiddleware:
     """Serves the console under a path prefix.
 
-    Requests without the prefix are accepted too, because many proxies remove it.
+    Requests without the prefix are accepted too, because many proxies remove the prefix before they forward a request.
     """
 
     def __init__(self, app: ASGIApp, base_path: str) -> None:

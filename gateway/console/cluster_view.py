@@ -27,12 +27,12 @@ class TopicRow(NamedTuple):
     removed.
     """
     size: int | None
-    """The topic's size in bytes, or None unless the brokers report it for all partitions."""
+    """The topic's size in bytes, or None unless the brokers report the size of every partition."""
     records_per_s: float
     trouble: str
     """A short description of a problem with the topic's partitions; empty if there is none."""
     remote_size: int | None = None
-    """The topic's bytes in tiered storage. None unless the brokers report them for all partitions."""
+    """The topic's bytes in tiered storage. None unless the brokers report this size for every partition."""
 
 
 @dataclass(frozen=True)
@@ -45,7 +45,10 @@ class ClusterView:
     """The size of each partition's log on its leader, in bytes."""
     points: tuple[Point, ...] = ()
     has_rates: bool = True
-    """Whether the rates are meaningful. False for the first poll, because computing a rate takes two polls."""
+    """Whether the records-per-second figures are valid.
+
+    False for the first poll of the cluster, because computing a rate takes two polls.
+    """
     remote_sizes: Mapping[TopicPartition, int] = field(default_factory=dict)
     """The bytes of each tiered partition in remote storage."""
     time_lags: Mapping[str, TimeLag] = field(default_factory=dict)
@@ -68,14 +71,14 @@ class ClusterView:
 
     @cached_property
     def is_lag_whole(self) -> bool:
-        """Whether the lag of all groups is known in all their partitions."""
+        """Whether the lag is known for every partition of every group."""
         groups = self.rates.groups
         if self.sample.silent:
             return False  # Such a broker may coordinate groups that are not listed.
         return len(groups) == len(self.sample.states) and all(each.lag_is_whole for each in groups)
 
     def count_nodes(self, checked: NodeStates) -> NodeStates:
-        """Returns which nodes are up and which are down, combining this poll with the last result of `doctor`.
+        """Returns which nodes are up and which are down, from this poll and the last `barnabas doctor` check.
 
         The poll knows only the brokers that are unfenced or hold replicas. For all other nodes, such as dedicated
         controllers, the state comes from `checked`, which is the result of `doctor`.

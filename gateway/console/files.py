@@ -1,4 +1,7 @@
-"""Serves record downloads. They are always attachments, because a browser could render a record as a page."""
+"""Serves downloads of records.
+
+They are always sent as attachments, because a browser could otherwise render a record's content as a web page.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +30,10 @@ from gateway.console.views.records import (
 
 
 def all_records(request: Request) -> Response:
-    """Returns all records that the records page with this query would list."""
+    """Returns a CSV or JSON Lines download of all records that match the request's query.
+
+    The query parameters are the same as for the console's list of records.
+    """
     is_csv = request.query_params.get("as") == "csv"
     columns = parse_columns(request.query_params.get("columns", ""))
     write = partial(download.as_csv, columns=list(columns.values())) if is_csv else download.as_json
@@ -60,7 +66,7 @@ def all_records(request: Request) -> Response:
 async def _stream(first: bytes, rest: Generator[bytes, None, None], *, is_csv: bool) -> AsyncIterator[bytes]:
     """Yields the chunks of a download.
 
-    It stops when the browser disconnects, even during a search that is finding no records.
+    The download stops when the browser disconnects, even during a search that is finding no records.
     """
     piece: bytes | None = first
     try:

@@ -1,4 +1,4 @@
-"""Gives each request its user context, after a login if one is required."""
+"""Attaches a `UserContext` to each console request. If a login is required, the user must log in first."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def without_login(app: ASGIApp, user_context: UserContext) -> ASGIApp:
 
 
 class LoginMiddleware:
-    """Serves the login page, and redirects requests without a session to it."""
+    """Serves the login page, and redirects to that page if a request has no session."""
 
     def __init__(self, app: ASGIApp, authenticator: Authenticator, pages: Pages) -> None:
         self._app = app

@@ -11,7 +11,10 @@ from markupsafe import escape as as_html
 from common.escaping import escape
 
 COLOURED_MAX: Final = 100_000
-"""The longest JSON that is highlighted. A browser would take seconds to render more."""
+"""The maximum length of JSON text that gets syntax highlighting.
+
+A browser would take seconds to render longer highlighted text.
+"""
 FOLDS_MAX: Final = 2000
 FOLD_DEPTH_MAX: Final = 32
 _OVERRIDES: Final = re.compile("[\u202a-\u202e\u2066-\u2069]")
@@ -24,7 +27,7 @@ def visible(text: object) -> str:
 
 
 def sentence(text: object) -> Markup:
-    """Renders the backticked commands of a message as code."""
+    """Converts a message to HTML, in which text between backticks, such as a command, becomes a <code> element."""
     parts = visible(text).split("`")
     if len(parts) % 2 == 0:
         return as_html("`".join(parts))
@@ -32,7 +35,7 @@ def sentence(text: object) -> Markup:
 
 
 def coloured(text: str) -> Markup:
-    """Highlights JSON, which may be truncated. Other text is unchanged."""
+    """Returns JSON text as HTML with syntax highlighting. The JSON may be truncated. Other text is not highlighted."""
     if text[:1] not in ("{", "[") or len(text) > COLOURED_MAX:
         return as_html(text)
     pieces, at = [], 0
@@ -45,10 +48,12 @@ def coloured(text: str) -> Markup:
 
 
 def foldable(text: str, folded_field: str | None = None) -> Markup:
-    """Highlights JSON that is indented by two spaces, and lets its inner objects and arrays fold.
+    """Returns JSON as highlighted HTML in which the user can collapse nested objects and arrays.
 
-    The markup adds no text, so copying it gives the original JSON. `folded_field` names a top-level field that is
-    initially folded.
+    `text` must be indented by two spaces.
+
+    The markup adds no text, so copying from the page gives the original JSON. `folded_field` names a top-level field
+    that is initially folded.
     """
     lines, folds = [], 0
     has_fold: list[bool] = []

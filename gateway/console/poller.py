@@ -31,13 +31,13 @@ from protocol.internal_topics import INTERNAL_TOPICS, REMOTE_LOG_METADATA_TOPIC
 from protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 
 PAUSE_S: Final = 2.0
-"""The poll interval. It is longer if a poll takes longer."""
+"""The interval between polls of the cluster. If a poll takes longer than this, the interval grows too."""
 FIRST_PAUSE_S: Final = 0.5
-"""The pause after the first poll. It is short, because rates can be shown only after the second poll."""
+"""The pause after the first poll of the cluster. It is short, because rates can be shown only after the second poll."""
 WATCHED_S: Final = 20.0
-"""How long polling continues after the last request."""
+"""How long the console keeps polling the cluster after the last page request."""
 FIRST_POLL_S: Final = 15.0
-"""How long a page waits for the first poll."""
+"""How long a page waits for the first poll of the cluster."""
 FEW_PARTITIONS: Final = 500
 
 
@@ -54,7 +54,10 @@ class ClusterPoller:
         """An event that marks the last poll as outdated. Setting it starts the next poll at once."""
 
     def cluster(self) -> ClusterView:
-        """Returns the last poll's result, waiting for the first. Raises ClientError if the cluster does not respond."""
+        """Returns the result of the last poll of the cluster. If there is none yet, it waits for the first poll.
+
+        Raises ClientError if the cluster does not respond.
+        """
         with self._changed:
             self._last_request_s = time.monotonic()
             if not self._is_polling:
@@ -68,8 +71,9 @@ class ClusterPoller:
             return self._cluster
 
     def refresh(self) -> None:
-        """Discards the last poll's result and polls again, so that the next page shows a change that the user
-        has made.
+        """Discards the result of the last poll, and polls the cluster again.
+
+        Call it after the user has made a change, so that the next page shows the change.
         """
         with self._changed:
             if self._is_polling:
@@ -111,7 +115,7 @@ class ClusterPoller:
 
 
 class _Sampler:
-    """Performs the polls, and caches the data that is refreshed less often."""
+    """Polls the cluster for the console's pages. Log sizes and time lags may be reused across several polls."""
 
     def __init__(self, client: Client, points: tuple[Point, ...]) -> None:
         self._client = client
@@ -179,9 +183,10 @@ class _Sampler:
 
 
 def _may_describe_cluster(client: Client) -> bool:
-    """Whether the user has the Describe permission on the cluster. True if that is unknown.
+    """Whether the user has the Describe permission on the cluster. Also True if the permission is unknown.
 
-    The poller asks for log sizes only if this is True. Without the permission, every poll would add a failed request.
+    The poller asks for log sizes only if this is True. Without the permission, every poll would send a request that the
+    broker denies.
     """
     try:
         response = client.ask(

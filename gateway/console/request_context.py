@@ -18,14 +18,17 @@ from gateway.console.user_context import user_context_of
 
 
 class Fields(dict[str, str]):
-    """The fields of a query string or a form. Missing ones are empty."""
+    """The fields of a query string or a form. A missing field reads as an empty string."""
 
     def __missing__(self, key: str) -> str:
         return ""
 
 
 class RequestContext(ExitStack):
-    """Everything that a view needs for one request. It borrows a client on first use, until the `with` block ends."""
+    """Everything that the code for a console page needs during one request.
+
+    A Kafka client is borrowed from the user's pool on first use, and returned when the `with` block ends.
+    """
 
     def __init__(self, request: Request, filled: Mapping[str, str] | None = None) -> None:
         super().__init__()
@@ -57,7 +60,7 @@ class RequestContext(ExitStack):
 
     @cached_property
     def topic(self) -> Topic:
-        """The topic in the path. Raises ClientError if it does not exist or the user may not see it."""
+        """The topic that the URL's path names. Raises ClientError if the topic is missing or hidden from the user."""
         name = self.path["topic"]
         if name not in self.cluster.topics and len(name) <= 249 and leaders(self.client, [name]):
             self.user_context.poller.refresh()  # The topic is newer than the last poll.

@@ -1,4 +1,4 @@
-"""The state of one login. Users with different logins share none of it."""
+"""The state that the console keeps for one login, such as its Kafka clients. Different logins share no state."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from gateway.console.viewer_address import choose_viewer_address
 from gateway.http.clients import ClientPool
 
 USER_CONTEXT: Final = "barnabas.user_context"
-"""The key of the user context in an authenticated request's scope."""
+"""The key under which an authenticated request's ASGI scope holds its `UserContext`."""
 
 
 class UserContext(NamedTuple):
@@ -27,7 +27,7 @@ class UserContext(NamedTuple):
     serde: Serde | None = None
     """The serializer for records with schemas. None if no Schema Registry is configured."""
     user: str = ""
-    """The user's name; empty if everyone shares the console's own login."""
+    """The user's name; empty if everyone shares the console's own Kafka credentials."""
 
 
 class ConsoleConfig(NamedTuple):
@@ -44,7 +44,8 @@ class ConsoleConfig(NamedTuple):
     advertised: Sequence[Address] = ()
     """The client addresses that the console's node advertises. Empty for a standalone `barnabas console`."""
     has_saved_connection: bool = False
-    """Whether commands find the cluster without options, as after `barnabas init`."""
+    """Whether `barnabas` commands on this node can connect to the cluster without options, because `barnabas init` or
+    `join` has saved the connection settings."""
 
     def find_address(self, request: Request) -> str:
         """Returns the bootstrap address to show to the viewer who sent this request."""

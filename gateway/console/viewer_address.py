@@ -1,6 +1,7 @@
 """Chooses the broker address that the console shows, and puts into the commands that it suggests. Pure.
 
-A node's console reaches the broker at an internal address, which often works only inside its container.
+The console's own bootstrap address may be useless to the viewer. A console that runs on a node reaches the broker at an
+internal address, which often works only inside the node's container.
 """
 
 from __future__ import annotations
@@ -15,9 +16,9 @@ from client.addresses import Address
 def choose_viewer_address(advertised: Sequence[Address], host_header: str) -> Address:
     """Returns the advertised address that is most likely to work on the browser's machine.
 
-    `host_header` has the host name by which the browser reached this node. If that is a loopback name, a loopback
-    address is preferred. Otherwise an address with the same name is preferred, and then any address that is not
-    loopback. Among equally good addresses, the first wins.
+    `host_header` has the host name by which the browser reached this node. If that host is localhost or another
+    loopback name, a loopback address is preferred. Otherwise an address with that host name is preferred, and then any
+    non-loopback address. Among equally good addresses, the first wins.
     """
     try:
         host = urlsplit(f"//{host_header}").hostname or ""

@@ -1,8 +1,8 @@
 """Protects the console with an access key.
 
-The key is needed if the console would give visitors access that they do not otherwise have. That is the case if the
-gateway has its own Kafka credentials, or accepts connections from other machines. The key is part of the URL that is
-printed at startup. After the first visit, a cookie takes its place.
+The key is needed if the console would give visitors access to Kafka that they do not otherwise have. This happens if
+the gateway has its own Kafka credentials, or accepts connections from other machines. The key is part of the URL that
+is printed at startup. After the first visit, a cookie replaces the key.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ OPEN_PATHS: Final = ("/static/",)
 
 class AccessKeyMiddleware:
     def __init__(self, app: ASGIApp, key: str, refuse: Callable[[Request], Response]) -> None:
-        """Wraps `app` so that it requires `key`. `refuse` renders the page for requests without it."""
+        """Wraps `app` so that it requires `key`. `refuse` renders the page for requests without the key."""
         self._app = app
         self._key = key
         self._refuse = refuse
@@ -45,7 +45,8 @@ class AccessKeyMiddleware:
     def _session(self) -> str:
         """Returns the value of the access cookie, which is a hash of the key.
 
-        Browsers also send the cookie to servers on other ports of this host, and those servers must not learn the key.
+        The key itself is not stored, because browsers also send the cookie to servers on other ports of this host, and
+        those servers must not learn the key.
         """
         return sha256(f"session {self._key}".encode()).hexdigest()
 

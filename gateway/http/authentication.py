@@ -16,7 +16,7 @@ from gateway.http.logins import USERS_MAX, AuthenticatedUser, Credentials, Login
 RECENT_S: Final = 1.0
 """How long the result of authenticating an Authorization header is cached.
 
-A burst of requests then does not need a thread for each authentication.
+A burst of requests then does not need a worker thread to authenticate each request.
 """
 THREADS_MAX: Final = 32
 _CHALLENGE: Final = {"www-authenticate": 'Basic realm="barnabas", charset="UTF-8"'}

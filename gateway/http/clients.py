@@ -13,10 +13,11 @@ from client.client import Client
 from client.errors import ClientError
 
 CLIENTS_MAX: Final = 16
-"""The most requests that use the cluster concurrently."""
+"""The maximum number of Kafka clients that `ClientPool.lend` hands out at the same time."""
 WAIT_S: Final = 10.0
 AGE_S: Final = 30.0
-"""The age at which a pooled client is replaced by a new one, because its list of brokers may be outdated by then."""
+"""The age at which a pooled client is replaced by a new one, because the old client's list of brokers may be outdated
+by then."""
 
 
 class ClientPool:
@@ -25,7 +26,7 @@ class ClientPool:
         self._clock = clock
         self._free = threading.BoundedSemaphore(CLIENTS_MAX)
         self._idle: list[tuple[float, Client]] = []
-        """The idle clients with their creation times."""
+        """The idle Kafka clients, as (creation time, client) pairs."""
         self._lock = threading.Lock()
         self._is_closed = False
         self._known_addresses: Sequence[Address] = ()
@@ -46,8 +47,8 @@ class ClientPool:
     def lend_without_limit(self, *, is_for_writing: bool = False) -> Iterator[Client]:
         """Lends a client at once, even if CLIENTS_MAX are in use. The caller must limit its own concurrency.
 
-        Set `is_for_writing` if the client will produce records. If the pool has a client that a broker is throttling, a
-        writer gets that client, so that writes cannot evade their quota. Other callers never get a throttled client, so
+        Set `is_for_writing` if the client will produce records. If a broker is throttling one of the pool's clients, a
+        producing caller gets that client, and so cannot evade the quota. Other callers never get a throttled client, so
         the throttling does not delay them.
         """
         since, client = self._take(is_for_writing)
@@ -70,7 +71,8 @@ class ClientPool:
     def check_login(self) -> None:
         """Checks that the pool's credentials are still valid. Raises ClientError if not.
 
-        It logs in on a new connection, because an open connection may keep working after its password has changed.
+        It logs in on a new connection, because an existing connection may keep working after the user's password has
+        changed.
         """
         with self.connect() as client:
             client.known_addresses = self._known_addresses
@@ -79,7 +81,7 @@ class ClientPool:
     def close(self) -> None:
         """Closes the idle clients.
 
-        Requests can still borrow a client afterwards, but it is closed when they return it.
+        Requests can still borrow a client afterwards, but such a client is closed as soon as it is returned.
         """
         with self._lock:
             self._is_closed = True

@@ -1,7 +1,7 @@
-"""Runs blocking work on threads, so that one slow user, topic or subject cannot take them all.
+"""Runs blocking work on threads, so that one slow user, topic or subject cannot occupy every thread.
 
-Each piece of work has a key, such as a topic name, and only a limited number with the same key run at once. The rest
-waits on the event loop, without a thread.
+Each task has a key, such as a topic name. Only a limited number of tasks with the same key run at once. Further tasks
+wait on the event loop, without a thread.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ WAIT_S: Final = 10.0
 
 
 class BusyError(UnreachableError):
-    """A piece of work was not started, because it waited too long for other work with the same key."""
+    """Raised when a task is not started, because it has waited too long for other tasks with the same key."""
 
 
 class _Limit(asyncio.Semaphore):

@@ -1,7 +1,7 @@
 """CSRF protection: each form carries a token that only this server's pages can know.
 
-The token is derived from a browser cookie, so nothing is stored here, and an open page survives a restart of this
-process.
+The token is derived from a browser cookie, so nothing is stored here, and the forms on an open page still work after
+this process restarts.
 """
 
 from __future__ import annotations
@@ -48,7 +48,10 @@ def token_of(request: Request) -> str:
 
 
 async def form_of(request: Request, bytes_max: int = BODY_BYTES_MAX) -> dict[str, str]:
-    """Returns the fields of a submitted form. Raises HTTPException if it does not come from a page of this server."""
+    """Returns the fields of a submitted form.
+
+    Raises HTTPException if the form does not come from a page of this server.
+    """
     body = bytearray()
     try:
         async with asyncio.timeout(READING_S) as timeout:

@@ -24,7 +24,10 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from common.host_header import host_name, is_own
 
 BODY_BYTES_MAX: Final = 8 << 20
-"""The size limit of a request body. It fits a form with a 1 MB record, whose URL encoding can triple its size."""
+"""The size limit of a request body.
+
+This is enough for a form with a 1 MB record, even though URL encoding can triple the record's size.
+"""
 READING: Final = ("GET", "HEAD")
 POLICY: Final = (
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; "
@@ -94,7 +97,7 @@ class Guard:
 
 
 class ApiGuard:
-    """Rejects API requests that web pages of other sites send. Requests from programs other than browsers pass."""
+    """Rejects API requests that come from web pages on other sites. Requests from programs other than browsers pass."""
 
     def __init__(
         self, app: ASGIApp, names: Collection[str] | None, origins: str = "", methods: str = "", headers: str = ""

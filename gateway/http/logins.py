@@ -1,7 +1,8 @@
 """Authenticates gateway users as Kafka users, so that the cluster's ACLs apply to their requests.
 
-The gateway checks no password itself: a login is valid if a broker accepts it. A login in use is checked again every
-few seconds, so a deleted user or a changed password takes effect within that time. Rejections are never cached.
+The gateway checks no password itself: a login is valid if a broker accepts it. While a login is in use, it is checked
+again every few seconds, so a deleted user or a changed password takes effect within that time. Rejections are never
+cached.
 """
 
 from __future__ import annotations
@@ -31,13 +32,19 @@ from protocol.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshake
 from protocol.sasl import scram
 
 USERS_MAX: Final = 500
-"""The most cached logins. The least recently used one is evicted, and authenticates again when it returns."""
+"""The maximum number of cached logins.
+
+Above it, the least recently used login is evicted, and is authenticated again at its next request.
+"""
 GOOD_S: Final = 60.0
-"""How long the Kafka clients of a logged-in user are cached, and also the cluster's list of SASL mechanisms."""
+"""How long the Kafka clients of a logged-in user are cached.
+
+The cluster's list of SASL mechanisms is cached for the same time.
+"""
 RECHECK_S: Final = 5.0
-"""How long a login is accepted without asking the cluster."""
+"""How long a cached login is trusted before the gateway checks its credentials with the cluster again."""
 LOGINS_MAX: Final = 8
-"""The most concurrent login attempts."""
+"""The maximum number of concurrent login attempts."""
 WAIT_S: Final = 10.0
 SECRET_CHARACTERS_MAX: Final = 32 << 10
 BEARER: Final = "OAUTHBEARER"
@@ -69,7 +76,7 @@ class AuthenticatedUser(NamedTuple):
 
 
 class _Login(NamedTuple):
-    """An implementation of `Login` for fixed credentials. It has nothing to fetch, so it is always ready."""
+    """A SASL `Login` with fixed credentials. Unlike a login that must first fetch a token, it is always ready."""
 
     client: NewClient
     is_ready: bool = True
@@ -89,9 +96,10 @@ class Logins:
     def __init__(
         self, addresses: Sequence[Address], settings: Settings, clock: Callable[[], float] = time.monotonic
     ) -> None:
-        """Prepares to check logins at a cluster.
+        """Prepares to check logins against a Kafka cluster.
 
-        `settings` give the security protocol, the trust store and the timeouts. Their own credentials are never used.
+        `settings` give the security protocol, the trust store and the timeouts. Any credentials in `settings` are
+        ignored.
         """
         self._addresses = addresses
         self._settings = settings
@@ -144,8 +152,9 @@ class Logins:
     def _is_still_valid(self, key: bytes, known: _CachedLogin) -> bool:
         """Whether a cached login is still valid.
 
-        A login that was checked recently counts as valid. Otherwise this logs in to the cluster again, and evicts the
-        login from the cache if that is rejected. Raises ClientError if the cluster is unavailable.
+        A login that was checked recently counts as valid. Otherwise the method logs in to the cluster again. If the
+        cluster rejects the credentials, the login is evicted from the cache. Raises ClientError if the cluster is
+        unavailable.
         """
         if known.is_recent(self._clock()):
             return True

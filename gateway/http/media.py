@@ -1,4 +1,4 @@
-"""The media types of the headers `Accept` and `Content-Type`."""
+"""Parses the media types in the HTTP headers `Accept` and `Content-Type`."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ ANY: Final = "*/*"
 
 
 def media_type(header: str) -> str:
-    """Returns the type without its parameters, in lower case."""
+    """Returns the media type of a header value in lower case, without parameters such as `; charset=utf-8`."""
     return header.partition(";")[0].strip().lower()
 
 

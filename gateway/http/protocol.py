@@ -1,8 +1,8 @@
 """A subclass of uvicorn's HTTP/1.1 protocol on httptools (llhttp) that fixes three of its shortcomings.
 
-uvicorn's version limits neither the size of headers nor the time until they are complete. And it drops the body of a
-request that offers an upgrade, as Java's HttpClient does for HTTP/2 by default. uvicorn's other protocol, on h11, is no
-alternative, because a REST write takes about 50% more CPU time with it.
+uvicorn's version limits neither the size of headers nor the time that a client may take to send them. And it drops the
+body of a request that offers an upgrade, and Java's HttpClient offers an upgrade to HTTP/2 by default. uvicorn's other
+protocol, on h11, is too slow: a produce request to the REST proxy takes about 50% more CPU time with h11.
 """
 
 from __future__ import annotations

@@ -42,17 +42,23 @@ class Service(NamedTuple):
     is_busy: Callable[[], bool] = lambda: False
     """Returns whether the service must keep the process alive even without requests."""
     close: Callable[[], None] = lambda: None
-    """Shuts the service down, leaving its groups. It blocks for a few seconds at most."""
+    """Shuts the service down, and leaves any Kafka groups that the service has joined.
+
+    The call blocks for a few seconds at most.
+    """
 
 
 class LazyService:
-    """A service that is created at its first request, so that an unused one costs nothing."""
+    """A gateway service that is created only when the first HTTP request for it arrives.
+
+    So an unused service costs nothing.
+    """
 
     def __init__(self, make: Callable[[], Service], on_health_check: Callable[[bool], None] | None = None) -> None:
         """Wraps a service that `make` creates on first use. `make` raises ClientError for invalid settings.
 
-        `on_health_check` is an optional callback that receives the result of each health check. With this callback,
-        health checks are not counted in `request_count`.
+        `on_health_check` is an optional callback that receives the result of each health check. If the callback is
+        given, health checks are not counted in `request_count`.
         """
         self._on_health_check = on_health_check
         self.is_healthy: bool | None = None

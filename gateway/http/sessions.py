@@ -15,7 +15,7 @@ from typing import Final, Generic, NamedTuple, TypeVar
 T = TypeVar("T")
 
 SESSIONS_MAX: Final = 1000
-"""The most login sessions. Above this, the least recently used one ends."""
+"""The maximum number of login sessions. If there are more, the least recently used session is ended."""
 IDLE_S: Final = 2 * 3600.0
 LIFE_S: Final = 12 * 3600.0
 ATTEMPTS_MAX: Final = 10
@@ -35,7 +35,7 @@ class Sessions(Generic[T]):
         self._sessions: OrderedDict[bytes, _Session[T]] = OrderedDict()
 
     def begin(self, value: T) -> str:
-        """Returns the token of a new session."""
+        """Starts a login session that holds `value`, and returns the session's token."""
         token, now_s = secrets.token_urlsafe(), self._clock()
         self._sessions[_key(token)] = _Session(value, now_s, now_s)
         if len(self._sessions) > SESSIONS_MAX:
@@ -58,14 +58,14 @@ class Sessions(Generic[T]):
 
 
 class LoginRateLimiter:
-    """Counts unsuccessful logins: each source gets ATTEMPTS_MAX per ATTEMPTS_S."""
+    """Limits failed logins to ATTEMPTS_MAX per ATTEMPTS_S seconds for each source (client address and user name)."""
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock
         self._counts: OrderedDict[bytes, tuple[float, int]] = OrderedDict()
 
     def allow(self, source: str) -> bool:
-        """Counts a login attempt, and returns whether it may proceed.
+        """Counts a login attempt, and returns whether the attempt may proceed.
 
         The attempt is counted before its result is known, so that the limit also covers concurrent attempts.
         """

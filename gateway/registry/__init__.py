@@ -5,6 +5,6 @@ cluster/    the topic, leader election, forwarding and authorization
 calls/      the routes, and the format of requests and responses
 serving.py  assembles them
 
-A registration under a transitive level takes longer with each version of the subject. The first one after a start also
-parses the stored versions.
+A registration under a transitive compatibility level gets slower as the subject gains versions. The first such
+registration after the registry starts must also parse the stored versions.
 """

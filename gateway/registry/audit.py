@@ -1,4 +1,4 @@
-"""Writes the audit log line for a change of the registry. Only the leader does so."""
+"""Writes an audit log line for each change to the schema registry. Only the leader registry writes these lines."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from gateway.http.api import Request
 _VERBS: Final = {"POST": "register", "PUT": "set", "DELETE": "delete"}
 _NOUNS: Final = {"subjects": "schema", "config": "schema-config", "mode": "schema-mode", "contexts": "schema-context"}
 _RESULTS: Final = ("id", "version", "compatibility", "mode")
-"""The response fields that go into the audit log. The others are long, or may hold secrets."""
+"""The response fields that go into the audit log. The remaining fields are long, or may hold secrets."""
 
 
 def log_change(request: Request, user: str, response: object) -> None:

@@ -1,4 +1,4 @@
-"""The settings of a registry, under the names of Confluent's."""
+"""The settings of a schema registry. They have the same names as in Confluent's registry."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ _SPELLINGS: Final = {
     "validates_fields": ("schema.validate.fields",),
     "has_mutable_modes": ("mode.mutability",),
 }
-"""The property names for each field of `Options`. The first one that is set applies."""
+"""The property names for each field of `Options`. If a field has several names, the first name that is set applies."""
 KEYS: Final = (*(key for keys in _SPELLINGS.values() for key in keys), TOPIC_CONFIG)
 
 
@@ -41,9 +41,10 @@ class Options(NamedTuple):
     heartbeat_interval_ms: int = 1000
     rebalance_timeout_ms: int = 30_000
     timeout_ms: int = 20_000
-    """How long a request waits for the schemas topic and for a leader.
+    """How long a request waits for the schemas topic and for a leader registry.
 
-    The default is longer than the group's session timeout, so a request survives the replacement of a killed leader.
+    The default is longer than the session timeout of the election group, so a request survives the replacement of a
+    killed leader.
     """
     level: str = "BACKWARD"
     validates_new_schemas: bool = True

@@ -1,4 +1,8 @@
-"""A running registry. It executes each call on the event loop, on a thread, in the writer, or at the leader."""
+"""A running schema registry.
+
+Depending on its route, a call runs on the event loop, on a worker thread or on the writer thread, or is forwarded to
+the leader registry.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +37,7 @@ from gateway.registry.state.records import Config, Outcome
 from gateway.registry.state.state import State
 
 WAITING_MAX: Final = 2000
-"""The most requests that may wait for a thread, the topic or a leader."""
+"""The maximum number of requests that may be waiting for a thread, for `_schemas` or for a leader registry."""
 PARSERS: Final = 8
 FORWARDERS: Final = 16
 REQUEST_S: Final = 5.0
@@ -41,7 +45,10 @@ REQUEST_S: Final = 5.0
 PAUSE_S: Final = 0.02
 FORWARD_PAUSE_S: Final = 0.2
 HEALTH_PATIENCE: Final = 0.75
-"""How long a health check waits for an election or a new connection, as a fraction of the request timeout."""
+"""How long a health check may wait, as a fraction of the request timeout.
+
+The check waits for the registries to elect a leader, or for a new connection.
+"""
 _NO_LEADER_THERE: Final = (errors.FORWARDING_FAILED, errors.NO_LEADER)
 
 
@@ -71,14 +78,14 @@ class Registry:
         self._is_started = False
 
     def start(self) -> None:
-        """Creates the topic if necessary, and joins the group. Further calls do nothing."""
+        """Creates the schemas topic if necessary, and joins the leader election group. Further calls do nothing."""
         if not self._is_started:
             self._is_started = True
             self._store.start()
             self._election.start()
 
     async def is_unused(self) -> bool:
-        """Whether the registry has not started and its topic does not exist yet. Raises ClientError."""
+        """Whether the registry has not been started, and the schemas topic does not exist yet. Raises ClientError."""
 
         def is_missing() -> bool:
             with closing(self._topic(REQUEST_S)) as topic:
@@ -88,7 +95,10 @@ class Registry:
         return not self._is_started and await asyncio.to_thread(is_missing)
 
     async def check_health(self) -> None:
-        """Checks whether requests would work, without starting the registry. Raises ApiError or ClientError if not."""
+        """Checks whether requests would work, without starting the registry.
+
+        Raises ApiError or ClientError if they would fail.
+        """
         if not self._is_started:
             await asyncio.to_thread(self._check_topic)
             return
@@ -129,7 +139,7 @@ class Registry:
         return self._store.cluster_id
 
     async def loaded(self) -> None:
-        """Waits until the topic is read. Raises ApiError."""
+        """Waits until the registry has finished its initial read of the schemas topic. Raises ApiError."""
         store = self._store
         if store.is_loaded:
             return
@@ -142,7 +152,10 @@ class Registry:
                 await asyncio.sleep(PAUSE_S)
 
     async def answer(self, row: Route, request: Request, user: str) -> Any:
-        """Executes a call according to its route's mode, and returns the response. Raises ApiError or ClientError."""
+        """Executes a call in the execution mode of the route `row`, and returns the response.
+
+        Raises ApiError or ClientError.
+        """
         if row.mode is not ExecutionMode.LASTING:
             with self._count_waiting():
                 return await self._handle_fresh(row, request, user)
@@ -197,7 +210,10 @@ class Registry:
         return await _run(self._parsing, request, work)
 
     async def _change(self, row: Route, request: Request, body: bytes, user: str) -> Any:
-        """Makes a change here or forwards it to the leader, retrying while an election is in progress."""
+        """Handles a write request. The leader registry makes the change, and a follower forwards it to the leader.
+
+        While the registries are electing a leader, the request is retried.
+        """
         until_s = time.monotonic() + self._timeout_s
         is_forwarded = request.header(FORWARDED).lower() == "true"
         failure: ApiError | None = None
@@ -249,7 +265,7 @@ class Registry:
         return NO_CONTENT if answer is None else answer
 
     def _repair_soon(self) -> None:
-        """On the leader, starts a write that overwrites the invalid records in `_schemas`.
+        """If this registry is the leader, starts a background write that overwrites the invalid records in `_schemas`.
 
         If this write fails, the records are overwritten as part of the next write.
         """
@@ -287,7 +303,7 @@ class Registry:
 
 
 async def _run(executor: KeyedExecutor, request: Request, work: Callable[[], Any]) -> Any:
-    """Runs a request's work on a thread. The work waits only for other requests with the same method and path."""
+    """Runs a request's work on a thread. Concurrency is limited separately for each HTTP method and path."""
     try:
         return await executor.run((request.method, request.scope["raw_path"]), work)
     except BusyError as error:
@@ -295,8 +311,10 @@ async def _run(executor: KeyedExecutor, request: Request, work: Callable[[], Any
 
 
 def _is_retriable(problem: ClientError | None) -> bool:
-    """Returns whether the error is retriable. A missing ACL, wrong credentials or an unsuitable topic need an
-    operator."""
+    """Whether an error may go away without an operator's help. Also True if `problem` is None.
+
+    The result is False for a missing ACL, wrong credentials or unsuitable settings of the schemas topic.
+    """
     return (
         problem is None
         or isinstance(problem, UnreachableError)

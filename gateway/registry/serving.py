@@ -24,18 +24,21 @@ from protocol.errors import ErrorCode
 __all__ = ["KEYS", "registry_of"]
 
 BODY_BYTES_MAX: Final = 4 << 20
-"""The size limit of a request body. It is twice the largest schema, to allow for JSON escapes."""
+"""The size limit of a request body. It is twice the maximum size of a schema, to allow for JSON escapes."""
 _TOO_LARGE: Final = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
 
 
 def registry_of(config: ServiceConfig) -> Service:
-    """Returns a registry that begins to read its topic and to join its group. Raises ClientError for a bad setting."""
+    """Creates the schema registry service, which starts to read `_schemas` and joins the leader election.
+
+    Raises ClientError for an invalid setting.
+    """
     app = _RegistryApp(config)
     return Service(Api(app.answer, content_type, body_bytes_max=BODY_BYTES_MAX, explain=_to_api_error), close=app.close)
 
 
 class _RegistryApp:
-    """Routes and authorizes requests."""
+    """Routes and authorizes the schema registry's HTTP requests."""
 
     def __init__(self, config: ServiceConfig) -> None:
         self._options = options_of(config.properties)

@@ -1,4 +1,5 @@
-"""The REST proxy, with the interface of Confluent's: `v2/` and `v3/` have the calls. Start at `serving.py`.
+"""The REST proxy, which has the same API as Confluent's. Start with `serving.py`.
 
-A call is a function with a row in `CALLS`. `errors.py` has the error codes.
+`v2/` and `v3/` implement the API calls. Each call is a function that is listed in a `CALLS` table. `errors.py` has the
+error codes.
 """

@@ -1,4 +1,4 @@
-"""The user behind a request, with the clients, producers and registry that work under this user's login."""
+"""The user who sent a REST request, with the Kafka clients, producers and registry access for that user's login."""
 
 from __future__ import annotations
 
@@ -33,12 +33,18 @@ from protocol.message import EncodeError
 T = TypeVar("T")
 
 CALLERS_MAX: Final = 100
-"""The most logins whose producers and schemas are cached. An evicted one starts afresh at its next request."""
+"""The maximum number of logins whose producers and schemas are cached.
+
+An evicted login gets new ones at its next request.
+"""
 THREADS_MAX: Final = 256
-"""The size of each of the two thread pools: one for the cluster, and one for the registry."""
+"""The size of each of the proxy's two thread pools: one for Kafka requests, and one for Schema Registry requests."""
 THREADS_PER_KEY: Final = 16
 ON_LOOP_S: Final = 0.5
-"""How long a produce request waits on the event loop for the broker's response. After that, a thread takes over."""
+"""How long a produce request waits on the event loop for the broker's response.
+
+After that, a worker thread continues the wait.
+"""
 REGISTRY_S: Final = 30.0
 ADVERTISING: Final = ("advertised.listeners", "host.name")
 OPAQUE: Final = "token"
@@ -80,7 +86,10 @@ class Caller:
         return self._kept.subjects
 
     def json_writer(self, part: str) -> Callable[[msgspec.Raw], bytes]:
-        """Returns the function that serializes a JSON `key` or `value` into the bytes to store."""
+        """Returns the function that serializes a JSON key or value into a record's bytes.
+
+        `part` is "key" or "value".
+        """
         return normalize if part == "key" and self._settings.normalizes_keys else compact
 
     async def run(self, key: Hashable, work: Callable[[], T], *, uses_registry: bool = False) -> T:
@@ -114,9 +123,10 @@ class Caller:
         return await self._executors.cluster.admit(("write", topic), lambda: self._write(topic, records), self.owner)
 
     async def _write(self, topic: str, records: Sequence[NewRecord]) -> list[Outcome]:
-        """Produces records.
+        """Produces records to a topic, and returns an outcome for each.
 
-        A small, quick write stays on the event loop, because a thread would double its CPU time.
+        A small write that the broker acknowledges quickly runs on the event loop. Handing it to a thread would double
+        its CPU time.
         """
         producers, on_thread = self._kept.producers, self._executors.cluster.on_thread
         producer = producers.pop() if producers else Producer(self._settings.compression)
@@ -135,11 +145,14 @@ class Caller:
 
 
 class Body(msgspec.Struct, forbid_unknown_fields=True):
-    """The base class of request bodies. Unknown fields are rejected, as a typo could commit or delete records."""
+    """The base class of request bodies.
+
+    Unknown fields are rejected, because ignoring a misspelt field could commit offsets or delete records by mistake.
+    """
 
 
 class Call(NamedTuple):
-    """A REST request as a blocking handler receives it, with its body, its user and a Kafka client."""
+    """The argument of a blocking REST handler: the request with its body, its user and a Kafka client."""
 
     request: Request
     caller: Caller
@@ -171,7 +184,7 @@ class Callers:
         )
 
     async def of(self, request: Request) -> Caller:
-        """Returns the caller of a request. Raises ApiError if a login is required and missing or invalid."""
+        """Returns the user who sent a request. Raises ApiError if a required login is missing or invalid."""
         if self._authenticator is None:
             return Caller("", self._anyone, self._kept_for("", None), self._settings, self._executors)
         user = await self._authenticator.of(request)
@@ -195,8 +208,7 @@ class Callers:
         return handle
 
     def base_url(self, request: Request) -> str:
-        """Returns the proxy's base URL: the configured one if there is one, otherwise from the request's Host
-        header."""
+        """Returns the proxy's base URL. If none is configured, the URL is built from the request's Host header."""
         host = request.header("host")
         return f"{request.scope['scheme']}://{host}" if host and not self._is_url_fixed else self._url
 

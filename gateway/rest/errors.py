@@ -1,4 +1,4 @@
-"""Confluent's error codes, and the mapping of cluster and registry errors to them."""
+"""The REST proxy's error codes, which are Confluent's, and the mapping of Kafka and registry errors to these codes."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ KAFKA_RETRIABLE_ERROR: Final = 50003
 
 
 class UnreadableRecordError(ClientError):
-    """A record's value cannot be converted to the format that its REST consumer was created with."""
+    """Raised if a record's value cannot be converted to the REST consumer's format, such as `json` or `avro`."""
 
 
 _OF_KINDS: Final = {

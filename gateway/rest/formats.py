@@ -1,4 +1,4 @@
-"""The embedded formats: how a key or a value of a record is written in JSON.
+"""The REST proxy's embedded formats, such as `binary` or `avro`, which say how a key or value appears in JSON.
 
 Pure, except for schema registry lookups.
 """
@@ -22,7 +22,7 @@ from gateway.http.media import media_type, parse_accept
 BINARY: Final = "binary"
 PLAIN_JSON: Final = "json"
 SCHEMA_TYPES: Final = {"avro": AVRO, "jsonschema": JSON, "protobuf": PROTOBUF}
-"""The formats with a schema, and the registry's name of each."""
+"""Maps each embedded format that uses a schema to the Schema Registry's name for that schema type."""
 FORMATS: Final = (BINARY, PLAIN_JSON, *SCHEMA_TYPES)
 V2: Final = "application/vnd.kafka.v2+json"
 NULL: Final = msgspec.Raw(b"null")
@@ -57,7 +57,10 @@ def takes_json(accept: str) -> bool:
 
 
 def from_base64(data: msgspec.Raw) -> bytes:
-    """Decodes a base64 JSON string, allowing the line breaks that `base64` writes. Raises SerializationError."""
+    """Decodes a base64 JSON string, allowing the line breaks that the `base64` command writes.
+
+    Raises SerializationError.
+    """
     text = value_of(bytes(data))
     if not isinstance(text, str):
         raise SerializationError("it must be a string in base64")
@@ -89,7 +92,7 @@ def normalize(data: msgspec.Raw) -> bytes:
 
 
 def _normalize_fraction(text: str) -> msgspec.Raw:
-    """Formats a JSON number with a fraction or exponent as Java prints a double, but keeps all its digits."""
+    """Formats a non-integer JSON number in the style of Java's `Double.toString`, but without rounding any digits."""
     number = Decimal(text)
     digits = "".join(map(str, number.as_tuple().digits)).rstrip("0") or "0"
     sign, exponent = "-" * number.is_signed(), number.adjusted() if number else 0

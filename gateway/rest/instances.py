@@ -1,13 +1,14 @@
 """The proxy's consumer instances. Each handles one request at a time, and stays in its group between requests.
 
-A consumer borrows a thread only for a job, a heartbeat or a rebalance, and not while a request waits for records. One
-timer schedules the heartbeats of all consumers.
+A consumer borrows a thread only for a heartbeat, a rebalance or a *job*, which is an operation such as a commit or a
+seek. It holds no thread while a request waits for records. One timer schedules the heartbeats of all consumers.
 
-An instance belongs to the user that created it: names are per user, so nobody else can find it. It ends when it is
-deleted, when it has had no request for `consumer.instance.timeout.ms`, or with the process.
+An instance belongs to the user that created it: each user has a separate namespace, so nobody else can find the
+instance. An instance ends when it is deleted, when it has had no request for `consumer.instance.timeout.ms`, or when
+the process exits.
 
-A rebalance takes a thread for each member, and each member fetches its topics' metadata itself, so one group of 1,000
-members on 1,000 partitions overloads a proxy.
+A rebalance takes a thread for each member, and each member fetches its topics' metadata separately. So one group of
+1,000 members on 1,000 partitions overloads a proxy.
 """
 
 from __future__ import annotations
@@ -33,11 +34,17 @@ from gateway.rest.workers import Workers
 T = TypeVar("T")
 
 JOBS_MAX: Final = 100
-"""The most requests that may wait for one consumer."""
+"""The maximum number of requests that may be queued for one consumer instance."""
 JOB_S: Final = 60.0
-"""How long a request waits for its consumer. A rebalance may wait 45 s for a dead member."""
+"""How long a request waits for its consumer instance to respond.
+
+The consumer may be busy with a rebalance, which can wait 45 s for a dead member.
+"""
 JOINING_S: Final = 5.0
-"""The extra time that a request may wait while its consumer joins the group. Kafka delays a new group by 3 s."""
+"""The extra time that a request may wait while its consumer joins the group.
+
+By default, Kafka delays the first rebalance of a new group by 3 s.
+"""
 CLOSE_S: Final = 3.0
 TICK_S: Final = 0.05
 
@@ -51,7 +58,7 @@ class InstanceKey(NamedTuple):
 
 
 class PollSettings(NamedTuple):
-    """How an instance serves requests for records."""
+    """The settings with which a consumer instance answers requests for records: format, timeout and minimum size."""
 
     format: str
     timeout_ms: int
@@ -70,7 +77,7 @@ class Instance:
         self.turn = asyncio.Lock()
         """The lock that lets only one request at a time fetch records.
 
-        A request holds it until it has delivered them.
+        A request holds the lock until the records have been delivered.
         """
         self.consumer = consumer
         self.is_ending = False
@@ -81,9 +88,9 @@ class Instance:
         self._jobs: deque[tuple[Callable[[Consumer], Any], Future[Any]]] = deque()
         self._watch: tuple[object, Future[None]] | None = None
         self._is_running = False
-        """Whether `run` is queued or in progress. It stays True after the consumer instance has ended."""
+        """Whether `run` is queued or in progress. The flag stays True after the consumer instance has ended."""
         self.due_s = self._used_s + idle_s
-        """When the instance next needs to run without a request, for example to send a heartbeat."""
+        """When the consumer instance must next run even if no request arrives, for example to send a heartbeat."""
         self._lock = threading.Lock()
         self.ended: Future[None] = Future()
         self.ended.set_running_or_notify_cancel()
@@ -100,14 +107,14 @@ class Instance:
     def touch(self, settings: Settings) -> None:
         """Marks the consumer instance as used by a request, which resets its idle timeout.
 
-        The consumer also takes over the request's credentials from `settings`, for its new connections. The token with
-        which the instance was created may have expired by then.
+        The consumer also switches to the request's credentials in `settings` for any new connections, because the token
+        with which the instance was created may have expired.
         """
         self._used_s = time.monotonic()
         self.consumer.adopt(settings)
 
     def submit(self, job: Callable[[Consumer], T]) -> Future[T]:
-        """Queues a job for the consumer, and returns its future.
+        """Queues the function `job` to be called with the consumer, and returns a future for its result.
 
         Raises ApiError if the consumer is shutting down, or its queue is full.
         """
@@ -122,7 +129,10 @@ class Instance:
         return future
 
     async def do(self, job: Callable[[Consumer], T]) -> T:
-        """Runs a job on the consumer, and returns its result. Raises the job's errors, or ApiError."""
+        """Calls the function `job` with the consumer, and returns its result.
+
+        Raises the function's errors, or ApiError.
+        """
         try:
             async with asyncio.timeout(JOB_S):
                 return await asyncio.wrap_future(self.submit(job))
@@ -146,7 +156,10 @@ class Instance:
         self._wake()
 
     def run(self) -> None:
-        """Runs the queued jobs and due heartbeats, and closes the consumer if the instance has ended."""
+        """Runs the consumer's queued operations, and sends a heartbeat if one is due.
+
+        If the instance has been deleted or has timed out, this also closes the consumer.
+        """
         try:
             if self._work():
                 return
@@ -176,7 +189,10 @@ class Instance:
                 changed.set_result(None)
 
     def _work(self) -> bool:
-        """Runs jobs until none is left. Returns False if the instance has been ended or has timed out."""
+        """Runs the consumer's queued operations until none is left.
+
+        Returns True normally, and False if the consumer must be closed because the instance was ended or has timed out.
+        """
         while True:
             wait_s = 0.0 if self.is_ending else self.consumer.maintain()
             self._notify_watcher()
@@ -202,7 +218,10 @@ class Instances:
         self._settings = settings
         self._named: dict[InstanceKey, Instance] = {}
         self._alive: dict[object, tuple[InstanceKey, Instance]] = {}
-        """All instances, including deleted ones that are still closing. Their names may already be in use again."""
+        """All consumer instances, including deleted ones that are still closing.
+
+        A new instance may already have the name of such a deleted one.
+        """
         self._lock = threading.Lock()
         self._workers = Workers("rest-consumer")
         self._has_timer = False

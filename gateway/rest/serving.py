@@ -1,4 +1,4 @@
-"""Puts the REST proxy together."""
+"""Builds the REST proxy's ASGI application."""
 
 from __future__ import annotations
 
@@ -23,7 +23,10 @@ KEYS: Final = (*settings.KEYS, *ADVERTISING)
 
 
 def rest_proxy_of(config: ServiceConfig) -> Service:
-    """Creates the REST proxy, which connects at its first request. Raises ClientError for invalid properties."""
+    """Creates the REST proxy, which connects to Kafka only when the first HTTP request arrives.
+
+    Raises ClientError for invalid properties.
+    """
     own = settings.proxy_settings(config.properties)
     callers = Callers(config, own)
     consumers = ConsumerCalls(callers, config.addresses, own)

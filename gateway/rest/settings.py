@@ -1,4 +1,4 @@
-"""The proxy's properties, under the names that Confluent's has."""
+"""The REST proxy's properties. They have the same names as in Confluent's proxy."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ _NUMBERS: Final = {
     "consumer.heartbeat.interval.ms": ("heartbeat_interval_ms", 1),
     "consumer.auto.commit.interval.ms": ("auto_commit_interval_ms", 0),
 }
-"""For each numeric property, its field in `ProxySettings` and its minimum."""
+"""Maps each numeric property to (name of its field in `ProxySettings`, minimum value)."""
 _WORDS: Final[dict[str, tuple[str, Mapping[str, object]]]] = {
     "consumer.enable.auto.commit": ("auto_commit", TRUTHS),
     "consumer.auto.offset.reset": ("auto_offset_reset", RESETS),
@@ -83,9 +83,10 @@ def proxy_settings(properties: Mapping[str, str]) -> ProxySettings:
 
 
 def word(key: str, text: str, words: Mapping[str, T]) -> T:
-    """Returns the entry of `words` for `text`, ignoring case.
+    """Parses a property that allows a fixed set of values, ignoring case.
 
-    `text` is the value of the property `key`. Raises ClientError if there is no such entry.
+    `text` is the value of the property `key`, and `words` maps each allowed value to the result. Raises ClientError if
+    `text` is not in `words`.
     """
     if text.strip().lower() not in words:
         raise ClientError(f"{key} = {text}: must be one of {', '.join(words)}")

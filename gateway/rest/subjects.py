@@ -1,4 +1,4 @@
-"""Finds the schema that a produce request selects: by id, by version, by its text, or as a subject's latest."""
+"""Finds the schema that a produce request selects: by id, version or text, or as a subject's latest version."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from gateway.http.api import ApiError
 from gateway.rest.errors import BAD_REQUEST, SERIALIZATION_FAILED
 
 CACHED_S: Final = 60.0
-"""How long a resolved schema is cached. The latest version is never cached."""
+"""How long a resolved schema is cached. A lookup of a subject's latest version is never cached."""
 CACHED_CHARACTERS: Final = 1 << 20
 LEAST_WEIGHT: Final = 1000
 TOPIC_NAME: Final = "TOPIC_NAME"
@@ -54,7 +54,7 @@ class Subjects:
         self._chosen: Cache[SchemaSelector, tuple[float, ResolvedSchema]] = Cache(CACHED_CHARACTERS)
 
     def chosen(self, choice: SchemaSelector) -> ResolvedSchema:
-        """Resolves a producer's choice of schema, registering it if given as text.
+        """Looks up the schema that a produce request selects. A schema that is given as text is registered.
 
         Raises ApiError or registry errors.
         """

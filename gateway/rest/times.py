@@ -1,4 +1,4 @@
-"""The times of records in JSON. Pure."""
+"""Parses the record timestamps in REST requests. Pure."""
 
 from __future__ import annotations
 
@@ -14,7 +14,10 @@ LATEST_MS: Final = (datetime.max.replace(tzinfo=UTC) - EPOCH) // MILLISECOND
 
 
 def milliseconds_of(time: str | int) -> int:
-    """Reads a time in ISO 8601 with its zone, or milliseconds since 1970. Raises ApiError."""
+    """Converts a time to milliseconds since 1970. Raises ApiError.
+
+    `time` is either ISO 8601 text with a time zone, or already a number of milliseconds.
+    """
     try:
         milliseconds = time if isinstance(time, int) else (datetime.fromisoformat(time) - EPOCH) // MILLISECOND
     except (ValueError, TypeError):

@@ -11,7 +11,7 @@ from typing import Final
 IDLE_S: Final = 5.0
 """How long a worker thread stays idle before it ends."""
 DELAY_S: Final = 0.1
-"""How long background work may wait before more threads are started."""
+"""How long a background task may wait in the queue before the pool starts more threads."""
 
 
 class Workers:

@@ -20,7 +20,10 @@ LIST: Final = "/access/acls"
 
 
 def choices(context: RequestContext) -> Mapping[str, Any]:
-    """Returns the ACL form's choices: the resource types, and for each operation the types to which it applies."""
+    """Returns the choices for the form that creates ACLs.
+
+    The choices are the resource types and the operations. Each operation lists the resource types that support it.
+    """
 
     def has(kind: ResourceType, word: str) -> bool:
         return kind in ROLES[word] if word in ROLES else word == "all" or OPERATION_WORDS[word] in OPERATIONS[kind]

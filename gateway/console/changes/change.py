@@ -1,4 +1,7 @@
-"""Serves a form: shows it, applies it when it is submitted, and shows it again with the error if that fails."""
+"""Shows a form, and applies its change when the user submits it.
+
+If the change fails, the form is shown again with the error.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +31,7 @@ class FormAction(NamedTuple):
     ask: Callable[[RequestContext], Mapping[str, Any]]
     """Returns the template values of the form."""
     do: Callable[[RequestContext], str]
-    """Applies the change, and returns the URL of the page that shows it. Raises ClientError."""
+    """Applies the change, and returns the URL of the page to show next. Raises ClientError."""
     done: str
     """Selects the success message to show after the change. It is a key of `pages.DONE`."""
 
@@ -38,7 +41,10 @@ def no_context(context: RequestContext) -> Mapping[str, Any]:
 
 
 def wait_until(is_shown: Callable[[], object]) -> None:
-    """Waits briefly for a change to reach the brokers, so that the next page shows it."""
+    """Waits briefly until `is_shown()` reports that a change has reached the brokers.
+
+    Without this wait, the page after a form could still show the old state.
+    """
     until_s = time.monotonic() + SPREAD_S
     try:
         while not is_shown() and time.monotonic() < until_s:

@@ -20,8 +20,8 @@ TYPES: Final = {AVRO: "Avro", JSON: "JSON Schema", PROTOBUF: "Protobuf"}
 def draft(context: RequestContext) -> Mapping[str, Any]:
     """Returns the template values of the form that registers a schema.
 
-    The form starts with the subject's latest schema. After the user presses the check button, it also shows whether the
-    entered schema is compatible.
+    The form starts with the subject's latest schema. After the user presses the check button, the form also shows
+    whether the entered schema is compatible.
     """
     registry, fields = context.serde.registry, context.fields
     found: dict[str, Any] = {"draft": fields, "types": TYPES, "verdict": "", "faults": [], "lines": []}

@@ -1,4 +1,4 @@
-"""Turns series into the SVG paths of a chart, in a box of 100 by 100. Pure."""
+"""Turns time series into the SVG paths of a chart, in a box of 100 by 100. Pure."""
 
 from __future__ import annotations
 
@@ -15,12 +15,15 @@ from common.quantities import duration_text, size_text
 
 SPAN_MS_MIN: Final = 2000
 GAP_MS: Final = 30_000
-"""The longest time between two polls whose points a chart still connects with a line.
+"""The longest time between two polls of the cluster that a live chart still connects with a line.
 
-After a longer time, polling was evidently paused, and the chart shows a gap.
+If two polls are further apart, the console had paused its polling, and the chart shows a gap.
 """
 MARK_WIDTH_MIN: Final = 0.6
-"""The minimum width of a shaded span in a chart. It keeps a gap of one minute visible in a chart of a whole day."""
+"""The minimum width of a shaded span in a chart.
+
+With this width, a one-minute gap in the data is still visible in a chart of a whole day.
+"""
 _TOPS: Final = (10, 12, 16, 20, 30, 40, 50, 60, 80, 100)
 """The round numbers at which a y axis may end, before scaling by a power of ten.
 
@@ -30,7 +33,7 @@ _LONG_NUMBER: Final = re.compile(r"\d+(?:,\d{3})+")
 
 
 class Moment(NamedTuple):
-    """One time interval of a chart, with the brokers that were down or have no data for it."""
+    """One time interval of a chart. It lists the brokers that were down or recorded no data during the interval."""
 
     at_ms: int
     """The start time of this interval."""
@@ -55,9 +58,12 @@ class Timeline(NamedTuple):
     end_ms: int
     moments: Sequence[Moment]
     step_ms: int = 0
-    """The duration of each point. It is zero for the console's own polls."""
+    """The length of the time interval that each point of the chart covers.
+
+    It is zero if the points come from the console's own polls of the cluster.
+    """
     starts: Sequence[tuple[int, int]] = ()
-    """The broker starts, as (time, broker id) pairs."""
+    """The times at which brokers started, as (time in ms, broker id) pairs."""
 
     def place(self, at_ms: float) -> float:
         return max(0.0, min(100.0, round(100 * (at_ms - self.start_ms) / (self.end_ms - self.start_ms), 2)))
@@ -135,7 +141,10 @@ def draw(timeline: Timeline, lines: Mapping[str, Series], as_text: Callable[[flo
 
 
 def draw_polls(polls: Iterable[tuple[float, Value | None]], as_text: Callable[[float], str]) -> Chart:
-    """Draws a chart of the console's own polls, given as (seconds, value) pairs, across the whole width."""
+    """Draws a chart from the console's own polls of the cluster, which are (time in seconds, value) pairs.
+
+    `as_text` formats a value for the chart's labels.
+    """
     values: dict[Moment, Value | None] = {}
     last_ms = None
     for at_s, value in polls:

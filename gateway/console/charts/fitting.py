@@ -11,10 +11,10 @@ from gateway.console.charts.drawing import Moment, Timeline
 def fit_timeline(series: ClusterSeries, lines: Collection[Series]) -> Timeline | None:
     """Returns the time span that a page's charts should show, or None if there is no data to show.
 
-    Empty time at the beginning is left out. That is the time before the brokers began to record, and the time before
-    the first value in `lines`, for example before a topic was created.
+    The span does not start before the brokers began to record time series. Normally it also does not start before the
+    first value in `lines`. So the chart of a new topic begins when the topic was created.
 
-    If a broker was down or has no data just before that first value, the outage stays in the chart.
+    But if a broker was down or recorded no data just before that first value, the span includes this outage.
     """
     facts = series.list_recorded(), series.list_missing_brokers(), series.list_down_brokers()
     moments = [Moment(*each) for each in zip(series.times_ms, *facts, strict=True)]

@@ -1,4 +1,4 @@
-"""Stores the results of the console's own polls of the cluster over the last minutes, for live charts. Pure."""
+"""Keeps the last few minutes of the console's own polls of the cluster, for live charts. Pure."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ POINTS_MAX: Final = 160
 
 
 class Figures(NamedTuple):
-    """A compact map from names to numbers, for one poll.
+    """A compact map from topic or group names to their rates or lags, for one poll of the cluster.
 
     `places` maps each name to its index in `values`. Polls with the same names share one `places`, so each value takes
     only four bytes.
@@ -37,7 +37,7 @@ class Point(NamedTuple):
     topic_rates: Figures
     group_lags: Figures
     partial_lags: frozenset[str]
-    """The groups whose lag is unknown in some partition."""
+    """The groups whose total lag is incomplete, because the lag of at least one partition is unknown."""
     silent_brokers: tuple[int, ...] = ()
     """The brokers that did not respond to the poll."""
 
@@ -56,7 +56,10 @@ class Point(NamedTuple):
 def append_sample(
     points: Sequence[Point], at_s: float, rates: Rates, size: int | None, silent_brokers: Iterable[int] = ()
 ) -> tuple[Point, ...]:
-    """Returns the samples with a new one added and expired ones removed."""
+    """Returns the chart points with a new point for the poll at the time `at_s`.
+
+    Points that are too old are dropped.
+    """
     last = points[-1] if points else None
     partial = frozenset(each.group for each in rates.groups if not each.lag_is_whole)
     new = Point(

@@ -1,4 +1,4 @@
-"""The time range of a page's charts, as the parameter `range` of its URL gives it. Pure."""
+"""Parses the `range` parameter of a page's URL, which selects the time range of the page's charts. Pure."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from protocol.extensions.series_call import MINUTES, POINTS_KEPT, QUARTERS
 class TimeRange(NamedTuple):
     resolution: int
     points: int
-    """How many of the newest points to read."""
+    """How many points of each time series to read, counted back from the newest."""
     window_ms: tuple[int, int] | None = None
     """The start and end time that the user has zoomed to, if any."""
 
@@ -20,7 +20,7 @@ class HistoryExtent(NamedTuple):
     """How far back the brokers' time series go, and where they end."""
 
     samples: int
-    """The length of the recorded history, counted in sampling intervals."""
+    """The length of the time series that the brokers have recorded, counted in sampling intervals."""
     end_ms: int
     interval_ms: int
 
@@ -41,7 +41,8 @@ def choose_range(text: str, extent: HistoryExtent | None, *, has_live: bool) -> 
     """Parses the URL's `range` parameter, and returns the name of the range and its `TimeRange`.
 
     The `TimeRange` is None for live charts. The default range is a day, or less for a new cluster. If a week is
-    requested but the history is no longer than a day, the result is the `TimeRange` of a day, which has finer points.
+    requested but the brokers have recorded at most a day, the `TimeRange` of a day is returned, because it has a higher
+    resolution.
     """
     if extent is None or (has_live and text == LIVE):
         return LIVE, None

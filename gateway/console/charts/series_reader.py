@@ -1,4 +1,4 @@
-"""Fetches the brokers' time series for one user's charts, and caches the result until the brokers' next sample."""
+"""Fetches the brokers' time series for one user's charts, and caches them until the brokers take a new sample."""
 
 from __future__ import annotations
 
@@ -28,19 +28,22 @@ ENTRIES_MAX: Final = 8
 THREADS_MAX: Final = 8
 TIMEOUT_S: Final = 5.0
 PATIENCE_S: Final = 1.0
-"""How long a page waits for the brokers' time series. If they take longer, the page shows them at its next refresh."""
+"""How long a page waits for the brokers' time series.
+
+If the brokers respond later, the charts appear when the page next refreshes.
+"""
 FRESH_S: Final = 60.0
 RETRY_S: Final = 5.0
 SAMPLING_S: Final = 1.0
-"""The time that brokers are allowed for taking a sample.
+"""How many seconds a broker may need to take a sample of its metrics.
 
-Cached time series are fetched again this long after the brokers' next sample is due.
+The console's cached time series expire this long after the brokers' next sample is due.
 """
 
 
 class Summary(NamedTuple):
     extent: HistoryExtent | None = None
-    """How far the brokers' history reaches. None if no broker has returned time series."""
+    """How far back the brokers' time series go, and where they end. None if no broker has returned time series."""
     lags: Mapping[str, LagHistory] = {}
     notes: tuple[str, ...] = ()
     is_pending: bool = False
@@ -52,7 +55,7 @@ class StoredCharts(NamedTuple):
     notes: tuple[str, ...]
     version: str
     is_shortened: bool = False
-    """Whether the charts begin later than the range, because there is no earlier data."""
+    """Whether the charts begin later than the requested time range, because there is no earlier data."""
 
 
 class _Answers(NamedTuple):
@@ -63,10 +66,13 @@ class _Answers(NamedTuple):
 
 class _Read(NamedTuple):
     future: Future[tuple[float, Any]]
-    """The read's future, which gives (expiry time, result)."""
+    """The future for the background read of the brokers' time series. It resolves to (expiry time, result)."""
     begun_s: float
     previous: Any
-    """The result of the previous read of the time series. Pages show it while this read is in progress."""
+    """The result of the previous read of the time series.
+
+    Pages show that older result while this read is in progress.
+    """
 
 
 class SeriesReader:
@@ -74,7 +80,7 @@ class SeriesReader:
         self._connect = connect
         self._lock = threading.Lock()
         self._cache: dict[Hashable, _Read] = {}
-        """The cached reads, least recently used first."""
+        """The cached reads of the brokers' time series, least recently used first."""
         self._threads = ThreadPoolExecutor(ENTRIES_MAX, "series")
 
     def read_summary(self, cluster: ClusterView) -> Summary:

@@ -1,4 +1,4 @@
-"""The search by JSON fields: `customer.city=Berlin && (total>10 || items[0].qty>=2)`. Pure.
+"""Searches records by JSON fields, as in `customer.city=Berlin && (total>10 || items[0].qty>=2)`. Pure.
 
 An ambiguous expression is rejected, because a wrong guess at its meaning would silently find nothing. Numbers are
 compared exactly. A string that holds a number is compared as a number, because Avro decimals and Protobuf's 64-bit
@@ -57,7 +57,7 @@ class Combination(NamedTuple):
 
 
 class Condition:
-    """Compares one field with a value. It never matches a record that lacks the field."""
+    """A search condition that compares one JSON field with a value. A record without the field never matches."""
 
     def __init__(self, path: Path, sign: str, wanted: str, *, is_quoted: bool) -> None:
         self._wanted, self._is_negated, self._order = wanted, sign == "!=", _ORDERS.get(sign)

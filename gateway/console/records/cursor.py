@@ -1,4 +1,7 @@
-"""The read position in a topic. The page holds it as text and sends it back, so the server keeps no state."""
+"""The console's read position in a topic.
+
+The web page holds the position as text, and sends it with the next request. So the server keeps no state.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,10 @@ from typing import Final, NamedTuple
 from client.errors import ClientError
 
 STEP: Final = 100
-"""The initial number of offsets to read per partition. `reading.py` adapts it."""
+"""The initial number of offsets to scan per partition in one step.
+
+`reading.py` adapts the number to how long the steps take.
+"""
 _FORM: Final = re.compile(
     r"([bfl])\.(\d{1,9})\.((?>(?:\d{1,9}-\d{1,18}-\d{1,18}(?:_(?=\d)|(?!\d)))*))(?:\.([0-9a-f]{32}))?", re.ASCII
 )
@@ -39,7 +45,7 @@ class Cursor(NamedTuple):
     spans: Mapping[int, Span]
     step: int = STEP
     topic_id: str = ""
-    """The topic's id in hexadecimal, used to detect that the topic was recreated.
+    """The topic's id in hexadecimal, which is used to detect that the topic was recreated.
 
     Empty with brokers before Kafka 2.8.
     """

@@ -1,4 +1,7 @@
-"""Decodes keys and values that carry a schema id into JSON. Other data causes no call to the Schema Registry."""
+"""Converts a key or value to JSON if it carries a schema id.
+
+Data without a schema id causes no call to the Schema Registry.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,7 @@ from protocol.records.record import Record
 
 
 class Json(DecodedJson):
-    """A key or value decoded into JSON, together with its stored bytes, which pages also show."""
+    """A key or value that has been decoded into JSON. The stored bytes are kept too, because pages show both."""
 
     stored: bytes
 
@@ -26,7 +29,8 @@ class Json(DecodedJson):
 def for_copy(data: bytes | None) -> bytes | None:
     """Returns the bytes with which to prefill the produce form when the user copies a key or value.
 
-    They are the bytes of `data`, except that JSON decoded from Protobuf also names its message type.
+    Normally this is `data` itself. If `data` is JSON that was decoded from Protobuf, the name of the message type is
+    added.
     """
     return data.decoded.json_with_message if isinstance(data, Json) else data
 
@@ -37,8 +41,10 @@ class RecordDecoder:
         self._keys, self._values = Source(topic, "key"), Source(topic, "value")
 
     def decoded(self, record: Record) -> Record:
-        """Decodes the record in place and returns it. Data is unchanged if its schema is unavailable or does not
-        match."""
+        """Decodes the record's key and value to JSON in place, and returns the record.
+
+        A key or value is left unchanged if its schema is unavailable, or if the data does not match the schema.
+        """
         record.key = self._json(record.key, self._keys, record.headers)
         record.value = self._json(record.value, self._values, record.headers)
         return record
@@ -46,7 +52,7 @@ class RecordDecoder:
     def why_not(self, data: bytes | None, headers: Headers = (), part: str = "value") -> str:
         """Explains why a key or value was not decoded, although it carries a schema id.
 
-        Returns an empty string if it was decoded, or if it has no schema id.
+        Returns an empty string if the data was decoded, or has no schema id.
         """
         if data is None or isinstance(data, Json) or not names_schema(data, headers, part):
             return ""

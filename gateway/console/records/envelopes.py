@@ -14,7 +14,10 @@ from gateway.console.records.json_paths import NOT_JSON
 
 _OPERATIONS: Final = {"c": "insert", "u": "update", "d": "delete", "r": "snapshot", "t": "truncate", "m": "message"}
 _ROWS: Final = {"d": "before", "t": "source", "m": "message"}
-"""Maps a Debezium operation code to the field of the event to show. Operations not listed here show `after`."""
+"""Maps a Debezium operation code to the event field that the list of records shows.
+
+For all other operations, the list shows the field `after`.
+"""
 _OBJECT: Final = msgspec.json.Decoder(dict[str, msgspec.Raw])
 
 
@@ -45,7 +48,7 @@ def unwrap(data: bytes) -> Content:
 
 
 def _unwrap_connect(content: Content) -> tuple[Content, Mapping[str, msgspec.Raw]]:
-    """Removes a Kafka Connect envelope if there is one, and returns the content with its top-level JSON fields."""
+    """Removes a Kafka Connect envelope if there is one. Returns (content, top-level JSON fields of the content)."""
     fields = _read_object(content.data)
     if not _is_connect(fields):
         return content, fields
@@ -76,7 +79,7 @@ def _is_connect(fields: Mapping[str, msgspec.Raw]) -> bool:
 def _is_debezium(fields: Mapping[str, msgspec.Raw]) -> bool:
     """Whether JSON fields look like a Debezium event: they have `before` and `after`, or a Debezium `source`.
 
-    `source` is enough, because some converters omit `before` or `after` when it is null.
+    `source` alone is enough, because some Connect converters omit a null `before` or `after`.
     """
     has_rows = fields.keys() >= {"before", "after"}
     return has_rows or not _read_object(bytes(fields.get("source", b""))).keys().isdisjoint(("connector", "table"))

@@ -19,7 +19,7 @@ from protocol.records.fetched import Fetched
 FETCH_CONFIG: Final = FetchConfig(max_wait_ms=0, max_bytes=8 << 20, partition_bytes=1 << 20)
 """The console's fetch settings. It reads only records that already exist, so brokers need not wait."""
 TIMEOUT_S: Final = 8.0
-"""How long a fetch may go without receiving anything before it fails with an error."""
+"""How long a fetch may go without receiving any data before it fails with an error."""
 
 
 def range_reader(client: Client) -> RangeReader:
@@ -61,7 +61,10 @@ class SingleFetcher:
         return Fetched(partition, offset, data, aborted, response.error_code, is_at_end=not data)
 
     def _ask(self, leader: int, partition: TopicPartition, offset: int) -> FetchResponse.PartitionData:
-        """Sends one fetch that does not wait. The first batch comes whole, however large it is."""
+        """Sends one Fetch request with no wait time.
+
+        The broker returns the first batch in full, however large it is.
+        """
         wanted = FetchRequest.FetchPartition(
             partition=partition.partition, fetch_offset=offset, partition_max_bytes=self._max_bytes
         )

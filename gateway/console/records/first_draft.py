@@ -35,7 +35,7 @@ class TopicSchema(NamedTuple):
     message: str | None = None
 
     def fill(self) -> dict[str, str]:
-        """Returns the produce form's fields for this schema, with an example value."""
+        """Returns the produce form's initial field values for this schema, including an example key or value."""
         try:
             example = msgspec.json.format(json_values.dump(example_of(self.schema, self.message)), indent=2).decode()
         except InvalidValueError:
@@ -51,7 +51,7 @@ class TopicSchema(NamedTuple):
 def find_schemas(client: Client, serde: Serde, topic: str) -> list[TopicSchema]:
     """Returns the schemas of a topic's keys and values. Raises ClientError.
 
-    These are the latest versions of the subjects TOPIC-key and TOPIC-value. If such a subject does not exist, the
+    The schemas are the latest versions of the subjects TOPIC-key and TOPIC-value. If such a subject does not exist, the
     schema of a recent record is used.
     """
     found, seen = [], _decode_late_records(client, serde, topic)

@@ -1,4 +1,7 @@
-"""Decodes keys, values and headers for display. It uses the format that the user chose, or else the data's schema."""
+"""Decodes keys, values and headers for display.
+
+If the user has chosen a format, that format is used. Otherwise the data's schema is used.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +15,7 @@ from gateway.console.records.decoding import RecordDecoder
 from protocol.records.record import Record
 
 PARAMETERS: Final = ("key_format", "value_format", "header_format")
-"""The query parameters, in the order of `Formats`."""
+"""The names of the query parameters that select a display format, in the order of the fields of `Formats`."""
 _INNER_KEYS: Final = ("int32", "int64", "uuid")
 
 
@@ -31,13 +34,16 @@ class Formats(NamedTuple):
 class Formatted(bytes):
     """A key, value or header after decoding in the format that the user chose.
 
-    It replaces the stored bytes in the record.
+    This object replaces the stored bytes in the record.
     """
 
     format: str
     stored: bytes
     problem: str = ""
-    """Why the data could not be decoded in this format, in which case it is left unchanged."""
+    """The reason why the data could not be decoded in the chosen format, or empty.
+
+    After such a failure, this object holds the stored bytes unchanged.
+    """
 
 
 class RecordFormatter:
@@ -69,7 +75,7 @@ class RecordFormatter:
 def menu(part: str, chosen: str) -> list[tuple[str, str]]:
     """Returns the (name, title) pairs of the format menu for a `key`, `value` or `header`.
 
-    It always includes `chosen`.
+    The menu always includes the format named `chosen`.
     """
     titles = {"": "Automatic"}
     for name, each in formats.FORMATS.items():

@@ -30,7 +30,10 @@ NOT_JSON: Final = (msgspec.DecodeError, UnicodeError, RecursionError, Arithmetic
 
 
 def parse_path(text: str) -> Path:
-    """Parses a JSON path that matches PATH. A leading `$` is the whole document. Raises ClientError."""
+    """Parses a JSON path such as `$.items[0].qty`. A leading `$` is the whole document. Raises ClientError.
+
+    `text` must match the regular expression PATH.
+    """
     steps = _STEP.findall(text)
     return tuple(map(_parse_step, steps[1:] if steps[0] == "$" else steps))
 
@@ -71,7 +74,10 @@ def values_at(value: Any, path: Path) -> list[Any]:
 
 
 def text_at(data: bytes | None, path: Path) -> str | None:
-    """Returns a field of encoded JSON with all its digits, and a string without its quotes; None if it is missing."""
+    """Returns the text of the field at `path` in encoded JSON, or None if the field is missing.
+
+    A number keeps all its digits, and a string loses its quotes.
+    """
     values: list[Any] = [data or b""]
     try:
         for step in path:

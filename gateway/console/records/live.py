@@ -1,4 +1,4 @@
-"""Advances the cursor of the live view to the current ends of a topic's partitions.
+"""Tracks the log ends of a topic's partitions for the live view, which shows records as they arrive.
 
 If more than 500 records arrive at once, the live view shows the newest ones and says how many it skipped. While the
 user is searching, no records are skipped.
@@ -15,9 +15,9 @@ from gateway.console.records.cursor import Span
 from protocol.ids import TopicPartition
 
 NOT_STARTED: Final = Span(10**18 - 1, 10**18 - 1)
-"""The read position of a partition that the live view has not begun to read, because it has had no leader.
+"""The read position for a partition that has had no leader since the user opened the live view of records.
 
-The offset is beyond any real log. So once the partition has a leader, reading starts at the end of its log.
+This offset is beyond the end of any real log. So once the partition has a leader, reading starts at its log end.
 """
 
 

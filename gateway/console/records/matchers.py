@@ -1,7 +1,7 @@
 """Searches bytes for a text or a regular expression. `conditions.py` has the search by JSON fields. Pure.
 
-Each matcher can also check a batch's undecoded bytes to rule out the whole batch. That is many times faster than
-decoding its records.
+Each matcher can also check a batch's undecoded bytes to rule out the whole batch. This check is many times faster than
+decoding the batch's records.
 """
 
 from __future__ import annotations
@@ -29,13 +29,13 @@ It also matches escapes and character classes, so that a `^` or `$` inside them 
 
 class Matcher(Protocol):
     def may_be_in(self, payload: bytes) -> bool:
-        """Whether a batch's encoded records may contain a match. False means that they certainly do not."""
+        """Whether a batch's encoded records may contain a match. False means that no record can match."""
 
     def matches(self, data: bytes) -> bool: ...
 
 
 class Text:
-    """Finds a text, ignoring case."""
+    """A matcher that searches for a plain text, ignoring case."""
 
     def __init__(self, text: str) -> None:
         self._wanted = text.encode(errors="surrogateescape").lower()
@@ -48,7 +48,7 @@ class Text:
 
 
 class Expression:
-    """Finds a regular expression with RE2, which takes linear time for every pattern."""
+    """A matcher that searches for a regular expression. It uses RE2, which takes linear time for every pattern."""
 
     def __init__(self, pattern: str) -> None:
         self._exact = _compile(pattern)
@@ -63,13 +63,13 @@ class Expression:
 
 
 class UnescapingMatcher:
-    """Applies a matcher to the stored bytes, and then to the bytes with JSON's escapes resolved."""
+    """A matcher that first searches the stored bytes, and then searches them again with JSON escapes resolved."""
 
     def __init__(self, matcher: Matcher, escapes: re.Pattern[bytes]) -> None:
         """Wraps `matcher`.
 
         `escapes` is a regex for the JSON escapes that could hide a match. Data is unescaped and searched a second time
-        only if it contains one of them.
+        only if it contains such an escape.
         """
         self._matcher = matcher
         self._find_escape = escapes.search
@@ -83,7 +83,10 @@ class UnescapingMatcher:
         return matches(data) or (self._find_escape(data) is not None and any(map(matches, unescaped_forms([data]))))
 
     def may_be_among(self, values: Sequence[bytes]) -> bool:
-        """Whether any of the values may match. Unescaping them together is several times faster than one by one."""
+        """Whether any of `values` may match the search.
+
+        All values are unescaped together, which is several times faster than unescaping them one by one.
+        """
         return any(map(self._matcher.may_be_in, chain([b"\0".join(values)], unescaped_forms(values))))
 
 

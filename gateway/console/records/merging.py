@@ -1,8 +1,8 @@
 """Merges the scanned ranges of partitions into one list, ordered by timestamp. Pure.
 
-A record is listed only after every other partition has been scanned up to its timestamp. Otherwise later records of a
-quiet partition could appear before earlier records of a busy one. Within a partition, rows stay in offset order even if
-their timestamps do not, so that the next page begins where this one ends.
+A record is listed only after every other partition has been scanned up to that record's timestamp. Otherwise later
+records of a quiet partition could appear before earlier records of a busy one. Within a partition, rows stay in offset
+order even if their timestamps are out of order, so that the next page begins where this one ends.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ class Merger:
     def next_parts(self, step: int) -> dict[int, Part]:
         """Returns the offset range to scan next, by partition.
 
-        A partition is left out if it is fully scanned, or still has rows waiting to be merged.
+        A partition is left out if it is fully scanned, or still has records waiting to be merged.
         """
         return {
             number: Part(max(at - step, limit), at) if self._is_backwards else Part(at, min(at + step, limit))
@@ -50,7 +50,7 @@ class Merger:
     def take(self, count: int) -> list[Row]:
         """Removes and returns the next rows in timestamp order, at most `count`.
 
-        It stops early if a partition must be scanned further to know which row comes next.
+        Fewer rows are returned if the next row cannot be determined without scanning more of a partition.
         """
         heads = [head for number in self._waiting if (head := self._head(number))]
         heapq.heapify(heads)
@@ -79,8 +79,8 @@ class Merger:
     def _head(self, number: int) -> tuple[float, bool, int, int] | None:
         """Returns the key by which a partition's next row is sorted in the merge, or None if no rows are left.
 
-        If the partition must be scanned further to find its next row, the key is a lower bound. It is then based on the
-        timestamp that the scan has reached.
+        If the partition must be scanned further to find its next row, the key is a lower bound. This bound is based on
+        the timestamp that the scan has reached.
         """
         sign = -1 if self._is_backwards else 1
         if rows := self._waiting[number]:

@@ -1,6 +1,6 @@
-"""Reads a page of records: the requested number, or the matches that a search finds in a short time.
+"""Reads one page of records for the console. A search returns the matches that it finds in a short time.
 
-A page has a note for everything that it leaves out.
+Whenever a page leaves records out, it includes a note that tells the user.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from protocol.records.record import Record
 TURN_S: Final = 0.7
 """How long one request keeps reading records to fill a page.
 
-After that, it returns its progress, and the browser sends another request to continue.
+After that time, the response reports how far the scan has got, and the browser sends another request to continue.
 """
 STEP_MAX: Final = 200_000
 FIRST_OFFSETS: Final = 4000
@@ -111,7 +111,7 @@ def begin(
 def read(
     client: Client, topic: TopicState, cursor: Cursor, search: Search, count: int, columns: Sequence[Path] = ()
 ) -> Page:
-    """Returns the next records. Raises ClientError."""
+    """Reads the next page of at most `count` matching records, starting at `cursor`. Raises ClientError."""
     is_recreated = bool(cursor.topic_id and topic.id) and cursor.topic_id != topic.id
     if cursor.direction is Direction.LIVE:
         return _read_live(client, topic, cursor, search, count, columns, is_recreated=is_recreated)
@@ -137,9 +137,10 @@ def _read_live(
     *,
     is_recreated: bool,
 ) -> Page:
-    """Returns the next page of the live view.
+    """Returns the next page of the live view, which shows records as they arrive.
 
-    A partition without a leader keeps its position. Records are skipped to keep up only if there is no search.
+    A partition without a leader keeps its read position. If records arrive too quickly, the older ones are skipped,
+    unless the user is searching.
     """
     notes = ["The topic was deleted and created again. Its last records may be missing."] if is_recreated else []
     before = {} if is_recreated else cursor.spans
@@ -182,9 +183,10 @@ def _read_spans(
 
 
 def next_step(step: int, took_s: float) -> int:
-    """Returns how many offsets to scan in the next step.
+    """Returns how many offsets per partition the next scan should cover.
 
-    The number grows if the last step was quick, and shrinks if it was slow.
+    The last scan covered `step` offsets and took `took_s` seconds. The number doubles after a quick scan, and halves
+    after a slow one.
     """
     if took_s < QUICK_S:
         return min(step * 2, STEP_MAX)

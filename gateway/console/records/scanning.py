@@ -31,7 +31,7 @@ class ScanResult(NamedTuple):
     timestamp: int | None = None
     """The record timestamp that the scan has reached, or None if it saw no batch."""
     log_start: int = 0
-    """The partition's log start offset. It is 0 unless retention has deleted a part of the scanned range."""
+    """The partition's log start offset if retention has deleted a part of the scanned range, and otherwise 0."""
     truncated: int = 0
     """The number of offsets in the range that lie beyond the end of the log."""
 
@@ -46,7 +46,10 @@ def scan(
     *,
     is_backwards: bool,
 ) -> dict[int, ScanResult]:
-    """Returns the first `count` matching records of each range in the order of reading. Raises ClientError."""
+    """Scans one offset range per partition, and returns the results by partition number. Raises ClientError.
+
+    Each result has the first `count` matching records, in the order in which they were read.
+    """
     scans = {number: _Scan(number, part, search, make_row, count, is_backwards) for number, part in parts.items()}
     for found in reader.read({TopicPartition(topic, number): range(*part) for number, part in parts.items()}):
         if scans[found.partition.partition].process(found):
@@ -55,7 +58,7 @@ def scan(
 
 
 class _Scan:
-    """The scan of one range."""
+    """The state of a search through one offset range of one partition."""
 
     def __init__(
         self, number: int, part: Part, search: Search, make_row: MakeRow, count: int, is_backwards: bool
@@ -73,7 +76,7 @@ class _Scan:
     def process(self, found: RangePart) -> bool:
         """Searches one fetched part of the offset range for matching records.
 
-        Returns whether enough have been found.
+        Returns whether the scan now has the requested number of matches.
         """
         if found.missing is Missing.DELETED:
             self._log_start = found.log_start
@@ -91,7 +94,7 @@ class _Scan:
         return ScanResult(rows, reached, self._timestamp, self._log_start, self._truncated)
 
     def _add_batch(self, batch: RecordBatch, start: int) -> bool:
-        """Adds a batch's matching records to the rows. Returns whether enough have been found."""
+        """Adds a batch's matching records to the result. Returns whether the scan now has enough matches."""
         end = self._part.end
         if self._timestamp is None if self._is_backwards else batch.next_offset <= end:
             self._timestamp = batch.max_timestamp

@@ -1,7 +1,7 @@
 """Finds the records of a batch that match a search. Records are searched as they are shown, after decoding.
 
 Nearly all batches have no match, so they are ruled out as cheaply as possible. The first check searches the batch's
-undecoded bytes. The second searches all its keys or values together.
+undecoded bytes. The second check searches all of the batch's keys or values together.
 """
 
 from __future__ import annotations
@@ -35,10 +35,10 @@ class Search(NamedTuple):
     formatter: RecordFormatter | None = None
     """The formatter that decodes records before they are searched. None leaves them as stored."""
     times: range | None = None
-    """The timestamps of the wanted records."""
+    """The range of timestamps that a record must be in to match. None means no restriction."""
 
     def among(self, batch: RecordBatch, start: int, end: int) -> Iterable[Record]:
-        """Returns the matching records from the offset `start` to below `end`."""
+        """Returns the matching records of `batch` whose offsets are at least `start` and less than `end`."""
         matcher, times = self.matcher, self.times
         if times is not None and batch.max_timestamp < times.start:
             return ()
@@ -95,7 +95,10 @@ def _of_headers(headers: Iterable[Header]) -> Iterator[bytes | None]:
 
 
 def search_of(text: str, by: str = "", part: str = "") -> Search:
-    """Parses a user's search. `by` is regex, field, or anything else for plain text. Raises ClientError."""
+    """Parses a user's search text. Raises ClientError.
+
+    `by` selects the kind of search: "regex", "field" for JSON fields, or anything else for plain text.
+    """
     if not text:
         return Search()
     if len(text) > TEXT_MAX:

@@ -16,9 +16,12 @@ from gateway.console.records.json_paths import Path, text_at
 from protocol.records.record import Record
 
 CUT: Final = 400
-"""How many bytes of a key or value a row shows. Opening the row shows the rest."""
+"""How many bytes of a key or value are shown in the list of records. The user can open a record to see the rest."""
 WHOLE_MAX: Final = 1 << 20
-"""The most bytes of a key or value that a record's page shows. Longer data gets a download link."""
+"""The maximum number of bytes of a key or value that the page for a single record shows.
+
+Longer data gets a download link.
+"""
 
 
 class Row(NamedTuple):
@@ -31,7 +34,7 @@ class Row(NamedTuple):
     value: Preview
     headers: int
     cells: Sequence[Preview | None] = ()
-    """The value's JSON fields that the user chose as columns; None where a field is missing."""
+    """The JSON fields of the record's value that the user chose as table columns. A missing field is None."""
     is_transactional: bool = False
     size: int = 0
     """The size of the record's key, value and headers in bytes, before compression."""
@@ -52,11 +55,12 @@ class Preview(NamedTuple):
     problem: str = ""
     """Why the data could not be decoded in the chosen format."""
     integer: int | None = None
-    """The number, if binary data looks like one from Kafka's IntegerSerializer or LongSerializer."""
+    """The data as an integer, if it looks like the output of Kafka's IntegerSerializer or LongSerializer."""
     label: str = ""
-    """If the value is an envelope, its Debezium operation or CloudEvent type."""
+    """The Debezium operation or CloudEvent type, if the record's value is such an event."""
     path: str = ""
-    """If the value is an envelope, such as a Debezium event, the path of the JSON field that `text` is taken from."""
+    """The path of the JSON field that `text` is taken from, if the record's value is an envelope such as a Debezium
+    event."""
 
 
 def row_of(partition: int, record: Record, columns: Sequence[Path] = (), *, is_transactional: bool = False) -> Row:
@@ -99,7 +103,8 @@ def shown(
 ) -> Preview:
     """Formats a key, value or header for display. With `is_spread`, text keeps its lines and JSON is pretty-printed.
 
-    Unnecessary JSON escapes are replaced by their characters, unless `keeps_escapes` is set, as it is for downloads.
+    Unnecessary JSON escapes are replaced by the characters that they stand for. Downloads turn this off with
+    `keeps_escapes`.
     """
     if data is None:
         return Preview("null", "null", 0)
@@ -135,7 +140,7 @@ def _integer(data: bytes) -> int | None:
 
 
 def _escape_layout(text: str) -> str:
-    """Escapes control characters except for line breaks and tabs, which give a stack trace its layout."""
+    """Escapes control characters, but keeps line breaks and tabs so that text such as a stack trace stays readable."""
     return "\n".join("\t".join(map(escape, line.split("\t"))) for line in text.split("\n"))
 
 

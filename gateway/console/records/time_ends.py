@@ -4,8 +4,8 @@ ListOffsets gives the first offset whose timestamp is at or after the end time. 
 producers choose their own, and a transaction marker has the time of the commit. So wanted records may follow that
 offset.
 
-The end offset is therefore moved forward in growing steps. It stops where a sample of the records has no timestamp
-before the end time.
+The end offset is therefore moved forward in growing steps. After each step, a sample of the following records is read.
+The search stops when no record in the sample is earlier than the end time.
 """
 
 from __future__ import annotations
@@ -19,19 +19,24 @@ from gateway.console.records.fetching import range_reader
 from protocol.ids import TopicPartition
 
 LOOKAHEAD_OFFSETS: Final = 5000
-"""How many offsets past the end time the first step checks for earlier timestamps, over all partitions together."""
-LOOKAHEAD_FETCHES: Final = 4
-"""The most fetches' worth of offsets that the first step looks ahead in one partition.
+"""How many offsets a search with an end time first reads past that time, over all partitions together.
 
-With large records, a fetch covers few offsets, and this limit is reached before LOOKAHEAD_OFFSETS.
+Timestamps can be out of order, so these offsets may still hold records from before the end time.
+"""
+LOOKAHEAD_FETCHES: Final = 4
+"""Limits how far a search with an end time first reads past that time in one partition.
+
+The unit is the number of offsets that one fetch covers. With large records, a fetch covers few offsets, and this limit
+is reached before LOOKAHEAD_OFFSETS.
 """
 SAMPLE_OFFSETS: Final = 100
 
 
 def find_ends(client: Client, partitions: Collection[TopicPartition], until_ms: int) -> Offsets:
-    """Returns the offset at which to stop reading each partition.
+    """Returns the offset at which to stop reading each partition, for a search that ends at the time `until_ms`.
 
-    Judging by samples, all records after that offset are later than `until_ms`. Raises ClientError.
+    The records after that offset are expected to be later than `until_ms`, but only a sample of them is checked. Raises
+    ClientError.
     """
     ends, log_ends = offsets_since(client, partitions, until_ms)[0], offsets_at(client, partitions, LATEST)
     most = max(LOOKAHEAD_OFFSETS // max(len(partitions), 1), SAMPLE_OFFSETS)

@@ -1,6 +1,7 @@
 """Finds the records of a page that a read_committed consumer would not receive.
 
-Brokers name aborted transactions only in a read_committed fetch, so the transactional records are fetched again.
+Brokers report aborted transactions only in a read_committed fetch. So the page's transactional records are fetched a
+second time, with that isolation level.
 """
 
 from __future__ import annotations
@@ -19,14 +20,15 @@ ABORTED: Final = "aborted"
 PENDING: Final = "pending"
 """The label for a record at or after the last stable offset.
 
-Brokers do not yet report whether its transaction was committed or aborted.
+For such a record, brokers do not yet report whether the transaction was committed or aborted.
 """
 
 
 def marks_of(client: Client, topic: str, positions: Iterable[tuple[int, int]]) -> dict[tuple[int, int], str]:
     """Finds the aborted and pending records among `positions`, which are (partition, offset) pairs.
 
-    The result maps their positions to ABORTED or PENDING. Committed records have no entry. Raises ClientError.
+    The result maps the position of each such record to ABORTED or PENDING. Committed records have no entry. Raises
+    ClientError.
     """
     wanted: dict[int, deque[int]] = {}
     for number, offset in sorted(positions):
@@ -44,8 +46,8 @@ def marks_of(client: Client, topic: str, positions: Iterable[tuple[int, int]]) -
 def _take_marks(fetched: Fetched, offsets: deque[int]) -> dict[int, str]:
     """Finds out from a read_committed fetch which of the records at `offsets` are aborted or pending.
 
-    The result maps their offsets to ABORTED or PENDING, and has no entry for a committed record. Every offset whose
-    state is now known is removed from `offsets`, so that the caller can fetch again for the rest.
+    The result maps the offset of each such record to ABORTED or PENDING, and has no entry for a committed record. Every
+    offset whose state is now known is removed from `offsets`, so that the caller can fetch again for the rest.
     """
     if fetched.error_code:
         offsets.popleft()  # Retention has just deleted it.

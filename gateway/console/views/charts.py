@@ -14,7 +14,9 @@ from gateway.console.charts.table import Metric
 from gateway.console.request_context import RequestContext
 
 VERSION_HEADER: Final = "x-charts-version"
-"""The request header in which a refreshing page sends the version of the charts that it shows.
+"""The request header that a page sends when it refreshes itself.
+
+The header holds the version of the charts that the page currently shows.
 
 If the charts have not changed, the server does not send them again.
 """
@@ -30,7 +32,7 @@ class ChartPanel(NamedTuple):
     is_unchanged: bool = False
     is_pending: bool = False
     is_shortened: bool = False
-    """Whether the charts begin later than the range, because there is no earlier data."""
+    """Whether the charts begin later than the requested time range, because there is no earlier data."""
 
     def find_peak(self, group: GroupLag) -> int:
         """Returns a group's highest lag in the time range that the charts show.
@@ -50,8 +52,8 @@ def chart_panel(
 ) -> ChartPanel:
     """Returns a page's charts for the time range in its URL.
 
-    `live` maps metrics to functions that read their value from one of the console's own polls. `name` selects one topic
-    or group.
+    `live` is for live charts, which show the console's own polls of the cluster. It maps each metric to a function that
+    extracts the metric's value from one poll. `name` selects one topic or group.
     """
     cluster, reader, live = context.cluster, context.user_context.series, live or {}
     summary = reader.read_summary(cluster)

@@ -28,8 +28,8 @@ class ListPage(NamedTuple, Generic[T]):
 def paginate(things: Iterable[T], columns: Columns[T], default: str, query: Mapping[str, str]) -> ListPage[T]:
     """Filters and sorts `things` as the URL's `query` says, and returns the requested page of the list.
 
-    `columns` are the columns that can be sorted by. The first must be the name, which the query parameter `q` searches.
-    `default` is the default sort order.
+    `columns` are the columns that can be sorted by. The first column must be the item's name, because the query
+    parameter `q` searches that column. `default` is the default sort order.
     """
     name = next(iter(columns.values()))
     wanted = query.get("q", "").strip().lower()
@@ -45,5 +45,5 @@ def paginate(things: Iterable[T], columns: Columns[T], default: str, query: Mapp
 
 
 def int_of(text: str | None, default: int) -> int:
-    """Parses a number from a URL; returns the default if it is missing or invalid."""
+    """Parses a number from a URL; returns `default` if the number is missing or invalid."""
     return int(text) if text and text.isascii() and text.isdigit() and len(text) < 19 else default

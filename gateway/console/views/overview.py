@@ -1,4 +1,4 @@
-"""The first page: charts, the findings of `doctor`, and the topics and groups that stand out."""
+"""The console's home page: charts, the findings of `doctor`, and the topics and groups that stand out."""
 
 from __future__ import annotations
 

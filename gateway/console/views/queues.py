@@ -1,4 +1,4 @@
-"""The parts of a share group's page: its counts, jobs and settings, and its dead letters."""
+"""The parts of a share group's page: its record counts, jobs (records in the queue), settings and dead letters."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from protocol.records.record import Record
 
 LETTERS_MAX: Final = 200
 LETTERS_READ: Final = 1000
-"""How many of the last records are read in each partition of a dead letter topic."""
+"""How many records the console reads from the end of each partition of a dead letter topic."""
 _SETTINGS: Final = ("share.", "barnabas.share.", "errors.deadletterqueue.")
 
 
@@ -45,7 +45,8 @@ class LetterRow(NamedTuple):
     record: Row | None
     """The record whose processing failed.
 
-    It is the copy inside the dead letter if there is one, and otherwise the original record. None if neither exists.
+    If the dead letter contains a copy of that record, the copy is used. Otherwise the original record is read. None if
+    neither exists.
     """
 
 
@@ -92,9 +93,10 @@ def _count_dead(context: RequestContext, group: str) -> DeadCount:
 
 
 def _read_jobs(context: RequestContext, jobs: list[Job]) -> tuple[list[tuple[Job, Row | None]], str]:
-    """Reads the record of each job, and returns the (job, row) pairs with any error text.
+    """Reads the records at the offsets of a share group's `jobs`. Returns ((job, row) pairs, error text).
 
-    Offsets without a record, such as transaction markers, are left out. The row is None if reading failed.
+    A job is left out if its offset has no record, as with a transaction marker. The row is None if reading failed. The
+    error text is empty if all reads succeeded.
     """
     rows: dict[tuple[TopicPartition, int], Row] = {}
     unread, problem = set(), ""

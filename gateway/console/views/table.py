@@ -13,9 +13,12 @@ class View(NamedTuple):
     path: str
     template: str
     get_context: Callable[[RequestContext], Mapping[str, Any]]
-    """Returns the values of the template. Raises ClientError."""
+    """Returns the values for the page's template. Raises ClientError."""
     accepts_post: bool = False
-    """Whether the page also accepts POST, for parameters too long for a URL. It still changes nothing."""
+    """Whether the page also accepts POST, for parameters too long for a URL.
+
+    Such a POST request still changes nothing.
+    """
 
 
 VIEWS: Final = (

@@ -1,1 +1,4 @@
-"""The calls of the API. Each is a function of a request and the state, and `table.py` gives it a route."""
+"""The handlers of the registry's API calls.
+
+Each handler is a function of a request and the registry's state. `table.py` maps the routes to the handlers.
+"""

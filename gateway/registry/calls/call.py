@@ -35,8 +35,8 @@ def take_context(request: Request) -> None:
 def takes_new_fields(request: Request) -> bool:
     """Whether the client accepts the response fields that newer registries have added, such as `guid`.
 
-    Old clients fail if a response has these fields. Confluent's newer clients announce their support in a header.
-    franz-go expects the fields too, and is recognized by its User-Agent.
+    Old clients fail if a response has these fields. Confluent's newer clients announce in a request header that they
+    accept the fields. franz-go expects the fields too, and is recognized by its User-Agent.
     """
     return request.header(TAKES_NEW_FIELDS).lower() == "true" or request.header("user-agent").startswith("franz-go")
 
@@ -53,7 +53,10 @@ class Call:
 
     @property
     def scope(self) -> str:
-        """The subject or schema context that the request's path names. If it is an alias, it is not resolved."""
+        """The subject or schema context that the request's path names.
+
+        A subject alias is returned as it is, unresolved.
+        """
         named = self.request.names.get("subject")
         return joined(self.context) if named is None else within(self.context, named)
 

@@ -10,7 +10,7 @@ from gateway.http.media import media_type, not_acceptable, parse_accept
 
 GIVEN: Final = ("application/vnd.schemaregistry.v1+json", "application/vnd.schemaregistry+json", "application/json")
 _UNNAMED: Final = ("", "application/x-www-form-urlencoded", "text/plain")
-"""The content types that do not name JSON, but whose request bodies are parsed as JSON anyway.
+"""The non-JSON content types for which a request body is parsed as JSON anyway.
 
 `curl -d` and JavaScript's `fetch` send these types by default. Confluent's registry rejects form encoding and
 text/plain.

@@ -16,7 +16,8 @@ from schemas import SCHEMA_TYPES
 LISTED: Final = 1000
 """How many schemas `GET /schemas` returns if the request sets no limit."""
 _OWN_FIELDS: Final = ("tenant", "createTs")
-"""The fields of association records that are left out of responses."""
+"""The fields that are stored in `_schemas` for an association between a subject and a topic, but are left out of API
+responses."""
 
 
 def _find_version(call: Call) -> Version:

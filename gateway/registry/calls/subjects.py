@@ -74,8 +74,8 @@ def _receipt(call: Call, schema_request: drafts.RegisterSchemaRequest, stored: V
     """Builds the response to a schema registration.
 
     Old clients normally get only the schema id, and newer clients get the whole stored version. Old clients get the
-    whole version too if its metadata or rules differ from the request's, because the client has to run the stored
-    rules.
+    whole version too if the stored metadata or rules differ from those in the request, because the client has to run
+    the stored rules.
     """
     if call.takes_new_fields or (stored.metadata, stored.rule_set) != (
         schema_request.metadata,

@@ -14,15 +14,18 @@ class ExecutionMode(Enum):
     LASTING = auto()
     """The mode of a call whose successful response never changes, such as a schema lookup by id.
 
-    A follower registry first tries to answer from the records that it has already read. Only if the schema is not found
-    does it catch up with `_schemas` and try again.
+    A follower registry first tries to answer from the records that it has already read. If the schema is not found, the
+    follower catches up with `_schemas` and tries again.
     """
     QUICK = auto()
-    """A fast lookup, which runs on the event loop."""
+    """The mode of a fast lookup, which runs on the event loop."""
     PARSING = auto()
-    """A call that parses schemas, and so runs on a thread."""
+    """The mode of a call that parses schemas, and so runs on a thread."""
     CHANGING = auto()
-    """A call that changes the registry, and so runs on the leader. Its function returns an Outcome."""
+    """The mode of a call that changes the registry, and so runs on the leader registry.
+
+    The call's handler returns an Outcome.
+    """
 
 
 class Route(NamedTuple):
@@ -34,7 +37,7 @@ class Route(NamedTuple):
     """A function that answers a write request without writing, if the request would change nothing.
 
     An example is the registration of an existing schema. The function returns None if a write is needed. A follower
-    registry calls it too, and forwards the request to the leader only after None.
+    registry calls the function too, and forwards the request to the leader only if the result is None.
     """
 
 

@@ -3,7 +3,8 @@
 The cluster is queried with the user's own credentials, so any authorizer works, and the registry needs no permission to
 describe ACLs.
 
-Permissions apply to all subjects, because a user with Write could produce to the topic directly.
+There are no permissions for individual subjects, because a user with Write could bypass them by producing to `_schemas`
+directly.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ GOOD_S: Final = 5.0
 THREADS_MAX: Final = 64
 THREADS_PER_USER: Final = 8
 _WITH_OPERATIONS: Final = 8
-"""The first Metadata version that reports authorized operations."""
+"""The first version of the Metadata API whose response includes a topic's authorized operations."""
 
 
 class Authorizer:

@@ -1,7 +1,9 @@
-"""Elects the leader, the only registry that writes, through a Kafka group. A thread joins and sends heartbeats.
+"""Elects the leader among the schema registries through a Kafka group.
 
-The result expires one session timeout after the last successful heartbeat, because the group may have elected another
-leader by then.
+Only the leader writes to `_schemas`. In each registry, a thread joins the group and sends heartbeats.
+
+The election result expires one session timeout after the last successful heartbeat, because the group may have elected
+another leader by then.
 
 A registry that finds no other member in the group acts as leader at once, while it is still joining. So its first write
 waits neither for `group.initial.rebalance.delay.ms` nor for a killed predecessor's session to expire. Two registries
@@ -47,10 +49,13 @@ class Election:
     def __init__(
         self, own: Identity, options: Options, connect: Callable[[float], Client], on_leading: Callable[[], object]
     ) -> None:
-        """Prepares this registry's part in the election. `connect` creates a client with a given timeout in seconds."""
+        """Prepares this registry's part in the election.
+
+        `connect` creates a client with the given timeout in seconds.
+        """
         self.own = own
         self.problem = "the election has not ended"
-        """The reason why no registry is the leader. It is meaningful only while there is no leader."""
+        """The reason why no registry is currently the leader. Ignore this text while there is a leader."""
         self._session_s = options.session_timeout_ms / 1000
         self._interval_s = options.heartbeat_interval_ms / 1000
         self._connect = connect
@@ -132,7 +137,7 @@ class Election:
             self._on_leading()
 
     def _after(self, error: ClientError) -> float | None:
-        """Handles a failed request of the election.
+        """Handles the failure of a request to the coordinator of the election group.
 
         Returns the seconds to wait before the next attempt, or None for the default backoff.
         """

@@ -1,4 +1,4 @@
-"""Forwards a request that changes the registry to the elected leader, with the user's credentials.
+"""Forwards write requests from a follower registry to the leader registry, with the user's credentials.
 
 The credentials never go to any other address. A follower that serves HTTPS verifies the leader with `ssl.truststore.*`,
 and sends no credentials to a leader without TLS.

@@ -1,7 +1,7 @@
 """Makes a follower registry read to the end of `_schemas` before it responds.
 
-So a client sees its own changes, whichever registry it asks. If the end offset is not available in time, the follower
-responds from its current state, so that schemas stay readable while the cluster is down.
+This way a client sees its own changes, whichever registry it asks. If the follower cannot get the topic's end offset in
+time, it responds from its current state. So schemas stay readable while the cluster is down.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ Meanwhile it answers requests from its current state.
 
 
 class Freshness:
-    """Lets a follower catch up with the topic before it responds. Use it on one event loop only."""
+    """Lets a follower registry catch up with `_schemas` before responding. Use it on one event loop only."""
 
     def __init__(self, topic: SchemasTopic, store: Store) -> None:
         self._topic = topic

@@ -2,7 +2,7 @@
 
 Two locks guard the state, and the reader thread takes both to change it. The event loop takes only `read_lock`, for
 quick lookups. Threads that parse schemas take only the other lock, `_turn`, so the event loop never waits for them. The
-writer thread keeps `_turn` while it parses a schema, and all other threads release it for each parse.
+writer thread keeps `_turn` while it parses a schema, but all other threads release `_turn` during each parse.
 """
 
 from __future__ import annotations
@@ -36,15 +36,18 @@ class ReadPosition(NamedTuple):
 
     offset: int = 0
     sequence: int = 0
-    """The sequence number of the next batch that a registry writes."""
+    """The producer sequence number for the next batch that any registry writes to `_schemas`.
+
+    All Barnabas registries share one producer id.
+    """
 
 
 class Store:
     def __init__(self, topic: SchemasTopic, new_state: Callable[[], State], on_rejection: Callable[[], object]) -> None:
         """Creates an empty store.
 
-        The reader thread calls `on_rejection` when it rejects a record of the topic, so that the record can be
-        overwritten.
+        The reader thread calls `on_rejection` whenever it finds an invalid record in `_schemas`. The callback can then
+        arrange to overwrite that record.
         """
         self.state = new_state()
         self.read_lock = threading.Lock()
@@ -52,7 +55,7 @@ class Store:
         self.is_loaded = False
         """Whether all records that were in the topic at startup have been read."""
         self.problem: ClientError | None = None
-        """The error of the reader's last attempt; None if it succeeded."""
+        """The error from the last attempt to read `_schemas`, or None if that attempt succeeded."""
         self.cluster_id: str | None = None
         self._topic = topic
         self._new_state = new_state
@@ -81,7 +84,7 @@ class Store:
     def shared(self) -> Iterator[State]:
         """Locks the registry's state for a `with` block, except while this thread parses or compares schemas.
 
-        So the state may change during any call to the parser.
+        The lock is released for that work, so the state may change during any call to the parser.
         """
         with self._turn, self.state.parser.releasing(self._turn):
             yield self.state

@@ -1,9 +1,10 @@
 """Creates, checks, reads and writes the single partition of the `_schemas` topic.
 
 Writes are a compare-and-set, built on Kafka's idempotent producer. All Barnabas registries share one producer id. A
-registry gives its batch the sequence number that follows the last one it has read from the topic. So the broker appends
-the batch only if no other registry has written since. Otherwise the broker rejects the batch, or treats it as a
-duplicate. A former leader therefore cannot write from an outdated state, however long it was paused.
+registry gives its batch the sequence number that follows the last sequence number in the topic, as far as this registry
+has read. So the broker appends the batch only if no other registry has written since. Otherwise the broker rejects the
+batch, or treats it as a duplicate. A former leader therefore cannot write from an outdated state, however long it was
+paused.
 """
 
 from __future__ import annotations
@@ -51,7 +52,7 @@ logger = logging.getLogger(__name__)
 
 
 class UnsuitableTopicError(ClientError):
-    """The schemas topic has settings with which it would lose schemas or their order."""
+    """Raised if the settings of the schemas topic could cause schemas to be lost or reordered."""
 
 
 class SchemasTopic:
@@ -88,7 +89,7 @@ class SchemasTopic:
             self._check(len(described.partitions), may_change=False)
 
     def open(self) -> tuple[str | None, Uuid]:
-        """Creates the topic if it is missing, and checks it. Returns the ids of the cluster and of the topic."""
+        """Creates the topic if it is missing, and checks its settings. Returns (cluster id, topic id)."""
         described = self._describe()
         if described.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
             self._create()
@@ -99,7 +100,10 @@ class SchemasTopic:
         return self._client.view().cluster_id, topic_id
 
     def offset(self, place: int = LATEST) -> int:
-        """Returns the topic's end offset, or the offset for another ListOffsets timestamp. It does not retry."""
+        """Returns the topic's end offset, without retrying.
+
+        `place` can select a ListOffsets timestamp other than LATEST.
+        """
 
         def attempt(leader: int, _: Uuid) -> int:
             found = offsets_from(self._client, leader, {self._partition: place})
@@ -110,7 +114,7 @@ class SchemasTopic:
         return self._at_leader(attempt)
 
     def end(self) -> int:
-        """Returns the offset after the last committed record, retrying through a leader election."""
+        """Returns the offset after the last committed record, retrying while the partition's leader changes."""
         return self._retry(self.offset)
 
     def fetch(self, offset: int) -> Fetched:
@@ -132,9 +136,9 @@ class SchemasTopic:
     def append(self, changes: Sequence[TopicRecord], sequence: int) -> int | None:
         """Appends records as one batch with the producer sequence number `sequence`, and returns the batch's offset.
 
-        If another registry has already used that number, there are two possible outcomes. The broker may reject the
-        batch, and the result is None. Or it may take the batch for a duplicate, and return the offset of the other
-        registry's batch. Retrying is harmless.
+        If another registry has already used that sequence number, there are two possible outcomes. The broker may
+        reject the batch, and the result is None. Or the broker may treat the batch as a duplicate, and return the
+        offset of the other registry's batch. Retrying is harmless.
         """
         now_ms = time.time_ns() // 1_000_000
         records = [Record(place, now_ms, key, value) for place, (key, value) in enumerate(changes)]
@@ -218,7 +222,7 @@ class SchemasTopic:
             self._require_syncs(resource)
 
     def _require_syncs(self, resource: Resource) -> None:
-        """Sets flush.messages=1 on the schemas topic, or logs a warning if that is rejected.
+        """Sets flush.messages=1 on the schemas topic, or logs a warning if the cluster rejects the change.
 
         This is needed only for a topic with a custom name. Barnabas nodes sync `_schemas` to disk by default.
         """

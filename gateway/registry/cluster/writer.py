@@ -1,12 +1,12 @@
 """Writes changes of the registry to its topic. It runs on one thread, so a registry makes one change at a time.
 
-The writer reads the topic to its end, computes the change from that state, and appends the records. It responds once it
-has read them back. If another Barnabas registry has written meanwhile, the broker rejects the batch (see `topic.py`),
-and the writer starts over.
+The writer reads the topic to its end, computes the change from that state, and appends the records. The client gets its
+response once the records have been read back. If another Barnabas registry has written meanwhile, the broker rejects
+the batch (see `topic.py`), and the writer starts over.
 
-Confluent's registry and Karapace do not take part in that check, so their records can land just before our batch. If
-their records use the same schema id or record key as ours, theirs win. The writer then writes their records again,
-after ours, and starts over.
+Confluent's registry and Karapace do not use that conflict check on the broker, so their records can land just before
+our batch. If their records use the same schema id or record key as ours, theirs win. The writer then writes their
+records again, after ours, and starts over.
 
 A permanent deletion also stores the highest schema ids, in a `NOOP` record that Confluent's registry and Karapace
 ignore.
@@ -34,7 +34,7 @@ _NOOP: Final = encode_key(Key(keytype=NOOP))
 
 
 class NotLeaderError(Exception):
-    """This registry is no longer the leader, and has not made the change."""
+    """Raised if this registry is no longer the leader. The requested change has not been made."""
 
 
 class Writer:
@@ -44,7 +44,10 @@ class Writer:
         self._is_leader = is_leader
 
     def write(self, decide: Callable[[State], Outcome[T]], until_s: float) -> T:
-        """Runs `decide` on the current state, writes its records, and returns its response once they are read back.
+        """Makes one change to the registry, and returns the response for the client.
+
+        `decide` gets the current state, and returns the records to write and the response. This method writes the
+        records to `_schemas`, and waits until they have been read back.
 
         Raises NotLeaderError, ClientError, and the errors of `decide`. After a ClientError the change may have been
         made.
@@ -96,10 +99,11 @@ class Writer:
     ) -> bool:
         """Checks our `batch` for conflicts with records that another registry wrote just before it.
 
-        `between` maps the keys of those records to their values. The other registry wins a conflict, so any of its
-        records that the batch has overwritten are written again.
+        `between` maps the keys of those records to their values. The other registry wins a conflict, so if our batch
+        has overwritten any of those records, they are written again.
 
-        Returns True if the batch overwrote none of them, and none of the batch's own records were rejected.
+        Returns True if the batch overwrote none of the other registry's records, and none of the batch's own records
+        were rejected.
         """
         covered = [
             TopicRecord(key, between[key]) for key, value in batch if between.get(key, value) != value and key != _NOOP

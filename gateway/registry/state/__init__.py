@@ -1,1 +1,5 @@
-"""The registry as a pure function of its topic: records in, responses and new records out. Start with `state.py`."""
+"""The registry's logic, without I/O. Start with `state.py`.
+
+The state is built from the records of `_schemas`. From that state, the functions here compute responses and new
+records.
+"""

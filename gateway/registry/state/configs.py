@@ -1,4 +1,4 @@
-"""Changes of settings and modes."""
+"""Changes the settings (such as the compatibility level) and the mode (such as READONLY) of subjects and contexts."""
 
 from __future__ import annotations
 
@@ -21,9 +21,9 @@ IMPORT: Final = "IMPORT"
 FORWARD: Final = "FORWARD"
 MODES: Final = (READWRITE, "READONLY", READONLY_OVERRIDE, IMPORT, FORWARD)
 _ALWAYS_SET: Final = ("", ABOVE_CONTEXTS)
-"""The two scopes that always have settings and a mode: the default context and the global scope.
+"""The names of the default schema context and of the global level above all contexts.
 
-They have the registry's defaults until someone sets other values.
+Both always have settings and a mode. They use the registry's defaults until someone sets other values.
 """
 
 
@@ -41,7 +41,8 @@ def level_named(text: str) -> str:
 def own_config(state: State, scope: str) -> Config | None:
     """Returns the settings that were set directly on a subject or context, or None if there are none.
 
-    One field is an exception: if the compatibility level is not set there, the result has the inherited level.
+    Inherited settings are left out, except for the compatibility level. If `scope` does not set a level, the result has
+    the inherited level.
     """
     config = state.configs.get(scope, Config() if scope in _ALWAYS_SET else None)
     return None if config is None else replace(config, compatibility_level=state.config_in(scope).compatibility_level)
@@ -52,7 +53,9 @@ def own_mode(state: State, scope: str) -> str | None:
 
 
 def set_config(state: State, scope: str, fields: Mapping[str, Any]) -> Outcome[Config]:
-    """Updates the settings of a subject or context. A null field removes a setting, and a missing field keeps it.
+    """Updates the settings of a subject or context.
+
+    A null value in `fields` removes that setting. A setting that is missing from `fields` stays unchanged.
 
     The keys of `fields` are spelled as in the records of `_schemas`.
     """
@@ -92,7 +95,9 @@ def set_mode(state: State, scope: str, text: str, is_forced: bool) -> Outcome[st
 
 
 def _clear_records(state: State, scope: str) -> list[TopicRecord]:
-    """Returns tombstones for the soft-deleted versions of a subject or context, to clear it before an import.
+    """Returns tombstones for the soft-deleted versions of a subject or context.
+
+    They clear the subject or context before schemas are imported into it.
 
     A CLEAR_SUBJECT record is not used, because Karapace would ignore it.
     """

@@ -1,6 +1,9 @@
-"""Metadata and rule sets, which Confluent calls data contracts. The registry keeps them; clients run the rules.
+"""Metadata and rule sets, which Confluent calls data contracts.
 
-Maps and sets are sorted, and empty ones are left out, so that equal contracts have equal bytes and one GUID.
+The registry only stores them, and clients run the rules.
+
+Maps and sets are sorted, and empty ones are left out, so that equal contracts are encoded identically and give the same
+schema GUID.
 """
 
 from __future__ import annotations
@@ -24,7 +27,10 @@ _READING_OR_WRITING: Final = ("WRITE", "READ", "WRITEREAD")
 
 
 class Json(msgspec.Struct, rename="camel", omit_defaults=True):
-    """The base class for JSON objects of the API and the topic: camelCase names, and defaults omitted."""
+    """The base class for the JSON objects in the registry's API and in `_schemas`.
+
+    Field names are encoded in camelCase, and fields with default values are omitted.
+    """
 
 
 def _texts(values: Mapping[str, Scalar] | None) -> dict[str, Scalar] | None:
@@ -47,7 +53,7 @@ class Metadata(Json):
         self.sensitive = sorted(set(self.sensitive or ())) or None
 
     def below(self, other: Metadata) -> Metadata:
-        """Returns this metadata merged with `other`. If both have an entry, that of `other` wins."""
+        """Returns this metadata merged with `other`. If both have the same key, the value in `other` wins."""
         return Metadata(
             (self.tags or {}) | (other.tags or {}),
             (self.properties or {}) | (other.properties or {}),
@@ -55,7 +61,7 @@ class Metadata(Json):
         )
 
     def hashed(self) -> Iterator[str]:
-        """Yields the strings of this metadata that go into a schema's GUID."""
+        """Yields the strings of this metadata that are hashed to compute a schema's GUID."""
         for path, tags in (self.tags or {}).items():
             yield from (path, *tags)
         yield from (*_flat(self.properties), *(self.sensitive or ()))
@@ -101,7 +107,10 @@ class RuleSet(Json):
         return [*(self.migration_rules or ()), *(self.domain_rules or ()), *(self.encoding_rules or ())]
 
     def below(self, other: RuleSet) -> RuleSet:
-        """Returns this rule set merged with `other`, whose rules replace those with the same name."""
+        """Returns this rule set merged with `other`.
+
+        If both have a rule with the same name, the one in `other` wins.
+        """
         return RuleSet(
             _merge_rules(self.migration_rules or [], other.migration_rules or []),
             _merge_rules(self.domain_rules or [], other.domain_rules or []),
@@ -144,7 +153,7 @@ def without_version(metadata: Metadata | None) -> Metadata:
 
 
 def check_rules(rule_set: RuleSet | None) -> None:
-    """Validates the rules of a rule set. Raises ApiError for one that no client could run."""
+    """Validates the rules of a rule set. Raises ApiError for a rule that no client could run."""
     if rule_set is None:
         return
     names: set[str | None] = set()

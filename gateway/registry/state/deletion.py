@@ -1,7 +1,7 @@
-"""Deletes versions, subjects and contexts.
+"""Deletes schema versions, subjects and schema contexts.
 
-A soft deletion hides a version, and keeps its id readable. A version can be deleted permanently only after a soft
-deletion, and its id is never reused.
+A soft deletion hides a version, but clients can still look the schema up by id. A version can be deleted permanently
+only after a soft deletion, and its id is never reused.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ def check_writable(state: State, scope: str) -> None:
 
 
 def check_unreferenced(state: State, versions: Sequence[Version], with_deleted: bool) -> None:
-    """Raises ApiError if any other schema refers to one of these versions."""
+    """Raises ApiError if a schema that is not in `versions` references one of `versions`."""
     going = {(each.subject, each.version) for each in versions}
     for version in versions:
         for other in state.referrers(version, with_deleted):
@@ -57,7 +57,7 @@ def check_unreferenced(state: State, versions: Sequence[Version], with_deleted: 
 
 
 def erase_records(state: State, versions: Sequence[Version]) -> list[TopicRecord]:
-    """Returns the records that delete these versions permanently.
+    """Returns the `_schemas` records that delete `versions` permanently.
 
     The newest version comes first, because it may refer to an older one.
     """

@@ -1,4 +1,4 @@
-"""Turns the schema in a request into a candidate version, and finds the stored version that equals it."""
+"""Turns the schema in a request into a candidate version, and checks whether an equal version is already stored."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from schemas.protobuf.enum_order import with_zero_first
 
 
 class RegisterSchemaRequest(Json):
-    """The body of a request with a schema."""
+    """The body of a request that submits a schema, for example to register it or to look it up."""
 
     schema: str | None = None
     schema_type: str | None = None
@@ -79,10 +79,10 @@ class Draft:
             self.version = replace(raw, schema=self._normalized, references=tuple(references) or None)
 
     def inheriting(self) -> Version:
-        """Returns the draft's version with inherited metadata and rules.
+        """Returns the submitted schema as a `Version`, with the metadata and rules that it inherits.
 
-        If the draft has no metadata or no rules, it takes them from the subject's latest version. The configured
-        defaults and overrides are then applied.
+        If the request has no metadata or no rules, the missing part comes from the subject's latest version. The
+        configured defaults and overrides are then applied.
         """
         own, config = self.version, self.config
         before = self._state.latest(own.subject) or own
@@ -106,9 +106,11 @@ class Draft:
                 yield stored
 
     def equals(self, version: Version) -> list[Version]:
-        """Returns the stored versions that have exactly the same content as `version`, in any subject of its context.
+        """Returns the stored versions that have exactly the same content as `version`.
 
-        If several of them share a schema id, only one is returned.
+        All subjects in the same schema context are searched.
+
+        If several of these versions share a schema id, only one of them is returned.
         """
         context = context_of(version.subject)
         found = self._state.with_guid(version.guid())
@@ -125,8 +127,8 @@ class Draft:
     def _has_contract(self, stored: Version, version: Version) -> bool:
         """Whether the version `stored` has the same metadata and rules as the requested `version`.
 
-        The metadata property `confluent:version` is not compared like the others. It must be missing from the request,
-        be 0, or equal the version number of `stored`.
+        The metadata property `confluent:version` is a special case. In the request, it must be missing, be 0, or equal
+        the version number of `stored`.
         """
         named = property_of(self.version.metadata, VERSION_PROPERTY)
         return (
@@ -154,8 +156,8 @@ class Draft:
 def lenient_draft(state: State, subject: str, request: RegisterSchemaRequest, normalizes: bool) -> Draft:
     """Parses a request's schema for a lookup, accepting anything that would be valid as a stored schema.
 
-    The stricter validation for new schemas is tried first. If the client goes on to register the schema, the result is
-    then already cached.
+    The stricter validation for new schemas is tried first. That way the parsed schema is already cached if the client
+    goes on to register it.
     """
     try:
         return Draft(state, subject, request, normalizes, is_new=True)
@@ -166,7 +168,7 @@ def lenient_draft(state: State, subject: str, request: RegisterSchemaRequest, no
 def look_up(
     state: State, subject: str, request: RegisterSchemaRequest, normalizes: bool, with_deleted: bool
 ) -> Version:
-    """Returns the version that has this schema. Raises ApiError."""
+    """Returns the stored version of `subject` that has the schema in `request`. Raises ApiError if there is none."""
     for each in namesakes(state, subject):
         if request.is_empty or state.latest(each, with_deleted) is None:
             continue
@@ -178,7 +180,7 @@ def look_up(
 
 
 def _resolve_references(state: State, subject: str, references: list[Reference], is_new: bool) -> tuple[Reference, ...]:
-    """Returns the schema references with each version -1, which means "latest", replaced by the actual number."""
+    """Returns the schema references with actual version numbers in place of -1, which means "latest"."""
     check_references(len(references))
     resolved = []
     for each in references:

@@ -1,4 +1,7 @@
-"""The errors of the registry. Clients compare Confluent's codes, and some compare its messages."""
+"""The registry's error responses.
+
+They use Confluent's error codes, because clients check the codes. Some clients also check the message texts.
+"""
 
 from __future__ import annotations
 

@@ -68,7 +68,10 @@ def by_metadata(state: State, subject: str, wanted: Mapping[str, str], with_dele
 
 
 def subjects_with(state: State, prefix: str) -> list[str]:
-    """Returns the sorted subjects with a prefix, including soft-deleted ones. A leading `:*:` searches all contexts."""
+    """Returns the subjects that start with `prefix`, in sorted order and including soft-deleted subjects.
+
+    If `prefix` begins with `:*:`, all schema contexts are searched.
+    """
     if prefix.startswith(ALL_CONTEXTS):
         start = prefix.removeprefix(ALL_CONTEXTS)
         return sorted(each for each in state.subjects if split(each)[1].startswith(start))

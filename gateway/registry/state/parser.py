@@ -1,8 +1,8 @@
-"""Parses and compares schemas with their references when a call first needs that, and caches the results.
+"""Parses schemas and checks their compatibility on demand, and caches the results.
 
-Callers hold the state's lock. Inside a `releasing` block, the lock is released during each parse and comparison, so
-that a slow schema delays no other request. The state can then change during any call to the parser, so callers must
-iterate over copies of its containers.
+Callers hold the lock on the registry's state. Inside a `releasing` block, the lock is released during each parse and
+comparison, so that a slow schema delays no other request. The state can then change during any call to the parser, so
+callers must iterate over copies of the state's dicts and lists.
 """
 
 from __future__ import annotations
@@ -33,10 +33,13 @@ T = TypeVar("T")
 KEPT_CHARACTERS_MAX: Final = MAX_SCHEMA_CHARACTERS // 2
 """The size limit of the cache of parsed schemas, as the total length of their texts, including references.
 
-A single schema above the limit is still cached, but alone.
+A single schema above the limit is still cached, but evicts all others.
 """
 WEIGHT_MIN: Final = 1024
-"""The minimum size that a schema counts as in the cache, because a small schema takes more memory than its text."""
+"""The minimum size that a parsed schema is counted as in the cache.
+
+Even a schema with a very short text takes some memory once it is parsed.
+"""
 COMPARISONS_MAX: Final = 10_000
 REFERRED_CHARACTERS_MAX: Final = 2 * MAX_SCHEMA_CHARACTERS
 
@@ -44,14 +47,17 @@ REFERRED_CHARACTERS_MAX: Final = 2 * MAX_SCHEMA_CHARACTERS
 class Fingerprints(NamedTuple):
     """Several hashes of one stored schema, one for each form in which a client may send that schema.
 
-    A lookup compares these hashes with that of the request's schema.
+    A lookup compares these hashes with the hash of the schema in the request.
     """
 
     plain: bytes = b""
     normalized: bytes = b""
-    """The digest of the normalized text. Set for Avro, and for text that may come from Karapace, which sorts keys."""
+    """The hash of the schema's normalized text.
+
+    It is set for Avro schemas, and for schemas that Karapace may have written, because Karapace sorts JSON keys.
+    """
     resolved: bytes = b""
-    """The digest of an Avro schema with its references inlined, as Java's serializer sends it."""
+    """The hash of an Avro schema with its references inlined, which is the form that Java's serializer sends."""
     fields: bytes = b""
     """A hash of an Avro schema's field names, set only while `normalized` has not been computed.
 
@@ -77,13 +83,16 @@ class Parser:
         self._find = find
         self._kept: Cache[object, _Kept] = Cache(KEPT_CHARACTERS_MAX)
         self._prints: dict[tuple[str, int], Fingerprints] = {}
-        """The cached fingerprints, by context and schema id."""
+        """The cached hashes of the stored schemas, by (schema context, schema id)."""
         self._comparisons: Cache[object, list[Incompatibility]] = Cache(COMPARISONS_MAX)
         self._thread = threading.local()
 
     @contextmanager
     def releasing(self, lock: threading.Condition) -> Iterator[None]:
-        """Lets this thread release `lock` during each parse in the `with` block, so the state may change meanwhile."""
+        """Lets this thread release `lock` whenever it parses a schema inside the `with` block.
+
+        The registry's state may therefore change during each parse.
+        """
         self._thread.lock = lock
         try:
             yield
@@ -127,10 +136,12 @@ class Parser:
         return schema
 
     def prints(self, version: Version, wanted_fields: bytes = b"") -> Fingerprints:
-        """Returns the hashes by which a lookup can find a stored schema. They are empty if the schema cannot be parsed.
+        """Returns the hashes by which a lookup can find a stored schema.
+
+        The hashes are empty if the schema cannot be parsed.
 
         `wanted_fields` is the hash of the field names in the schema being looked up. For a stored Avro schema, the slow
-        `normalized` hash is computed only if its field names have that hash too.
+        `normalized` hash is computed only if the stored schema has the same field names.
         """
         key, cache = (context_of(version.subject), version.id), self._kept
         prints = self._prints.get(key)
@@ -151,8 +162,9 @@ class Parser:
 
         Returns the first conflict, or None. Raises ApiError.
 
-        `schema` is the parsed form of `new`. This works like `levels.check`, but caches its results. So the writer
-        thread, which handles one change at a time, does not have to repeat a comparison.
+        `schema` is the parsed form of `new`. This works like `levels.check`, but caches its results. The writer thread
+        handles only one change at a time, and the cache saves it from repeating a comparison that another thread has
+        made.
         """
         if level is Level.NONE:
             return None
@@ -186,16 +198,16 @@ class Parser:
     def forget(self, version: Version) -> None:
         """Clears the caches after `version` was removed from the registry.
 
-        A different schema may later get the same subject and version number. Cached schemas that refer to that version
-        would then be wrong.
+        A different schema may later get the same subject and version number. Cached schemas that reference that subject
+        and version number would then be wrong.
         """
         self._prints.pop((context_of(version.subject), version.id), None)
         self._kept, self._comparisons = Cache(KEPT_CHARACTERS_MAX), Cache(COMPARISONS_MAX)
 
     def _is_stored(self, version: Version) -> bool:
-        """Whether a version is still in the state.
+        """Whether `version` is still stored in the registry.
 
-        It may have been deleted or replaced while this thread had released the state's lock.
+        Another thread may have deleted or replaced the version while this thread did not hold the lock on the state.
         """
         return self._find(version.subject, version.version) is version
 

@@ -27,7 +27,7 @@ ASSOC: Final = "ASSOC"
 NOOP: Final = "NOOP"
 TENANT: Final = "default"
 NUMBER_MAX: Final = 2**31 - 1
-"""The highest id, and the highest version."""
+"""The highest possible schema id or version number."""
 
 
 class Key(Json, kw_only=True):
@@ -50,7 +50,7 @@ class Reference(msgspec.Struct, frozen=True):
 
 
 class Version(Json, kw_only=True):
-    """One version of a subject's schema. It is never modified after it was added to the registry's state."""
+    """One version of a subject's schema. The object is never modified once the registry's state contains it."""
 
     subject: str
     version: int
@@ -122,8 +122,8 @@ class Deletion(Json):
 class HighestIds(Json):
     """The highest schema id of each context, stored in a NOOP record that other registries ignore.
 
-    Compaction removes a schema that was deleted permanently. Without this record, a restarted registry could reuse that
-    schema's id.
+    Compaction removes a schema that was deleted permanently. Without the NOOP record, a restarted registry could reuse
+    that schema's id.
     """
 
     highest_ids: dict[str, int]

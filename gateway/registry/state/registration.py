@@ -1,4 +1,4 @@
-"""Registers schemas, and checks them against earlier versions and reserved field names.
+"""Registers schemas, after checking that they are compatible with earlier versions and use no reserved field names.
 
 Within a schema context, equal schemas share one id, whichever subjects they belong to. A new id is one more than the
 highest id ever assigned.
@@ -38,7 +38,10 @@ from schemas.levels import Conflict, Level
 from schemas.limits import MAX_INCOMPATIBILITIES
 
 SENTENCES_MAX: Final = 5
-"""The most plain-language reasons that an incompatibility error begins with. The error's details list all reasons."""
+"""How many reasons are given in plain language at the start of the error for an incompatible schema.
+
+The error's details still list all reasons.
+"""
 RESERVED_PROPERTY: Final = "confluent:reserved"
 RESERVED_PREFIX: Final = "$$"
 
@@ -53,7 +56,7 @@ class CompatibilityFailure(NamedTuple):
 def registered(state: State, subject: str, request: RegisterSchemaRequest, normalizes: bool) -> Version | None:
     """Returns the subject's existing version that matches a registration request, or None if there is none.
 
-    This changes nothing, so any registry can call it, and not only the leader. Raises ApiError.
+    This changes nothing, so follower registries can call it too. Raises ApiError.
     """
     _check_request(subject, request)
     latest = state.latest(subject)
@@ -119,7 +122,10 @@ def check_compatibility(
 
 
 def _conflict_of(state: State, draft: Draft, new: Version, earlier: Iterable[Version]) -> Conflict | None:
-    """Returns the first conflict with an earlier version in the same compatibility group, or None."""
+    """Returns the first incompatibility between `new` and one of the `earlier` versions, or None.
+
+    Only versions in the same group as `new` are compared, as defined by the `compatibilityGroup` setting.
+    """
     group = draft.config.compatibility_group
     if group:
         earlier = (each for each in earlier if property_of(each.metadata, group) == property_of(new.metadata, group))
@@ -152,7 +158,10 @@ def _imports(state: State, subject: str) -> bool:
 
 
 def _check_mode(state: State, subject: str, request: RegisterSchemaRequest) -> bool:
-    """Raises ApiError if the subject's mode forbids this registration. Returns whether it is an import."""
+    """Raises ApiError if the subject's mode forbids this registration.
+
+    Otherwise returns whether the registration is an import, which sets its own schema id.
+    """
     check_writable(state, subject)
     imports = _imports(state, subject)
     if imports and _id_of(request) is None:

@@ -1,8 +1,8 @@
 """The registry's state, built from the records of `_schemas`, with the indexes that the API calls need.
 
-A schema id keeps its first schema. A later record with the same id and another schema is rejected, as in Confluent's
-registry. Log compaction would keep the rejected record and drop the accepted one, so `repairs` returns records that
-overwrite the rejected one.
+A schema id always belongs to the first schema that was stored with it. A later record with the same id and another
+schema is rejected, as in Confluent's registry. Log compaction would keep the rejected record and drop the accepted one,
+so `repairs` returns records that overwrite the rejected one.
 
 Schemas are not parsed while the topic is read, unless two records have the same id and different schema texts.
 """
@@ -36,7 +36,7 @@ _VERSION: Final = msgspec.json.Decoder(Version)
 
 class State:
     def __init__(self, defaults: Config) -> None:
-        """Creates an empty state. `defaults` apply where the topic has no setting."""
+        """Creates an empty state. `defaults` are used for settings that no record in `_schemas` sets."""
         self.defaults = defaults
         self.subjects: dict[str, dict[int, Version]] = {}
         """The versions of each subject, by version number, oldest first. Soft-deleted versions are included."""
@@ -58,7 +58,10 @@ class State:
         key takes one tombstone for each encoding.
         """
         self._rejected: dict[bytes, Version] = {}
-        """The record keys in `_schemas` whose last record the registry has rejected, each with the rejected version."""
+        """The rejected schema versions, by their record key in `_schemas`.
+
+        A key is listed only while the rejected record is the latest one with that key.
+        """
 
     # Queries.
 
@@ -66,7 +69,10 @@ class State:
         return self.subjects.get(subject, {}).get(number)
 
     def newest_first(self, subject: str, with_deleted: bool = False) -> Iterator[Version]:
-        """Yields a subject's versions, newest first. It iterates over a copy, so the state may change meanwhile."""
+        """Yields a subject's versions, newest first.
+
+        It iterates over a copy, so it is safe if the state changes between iterations.
+        """
         versions = list(self.subjects.get(subject, {}).values())
         return (each for each in reversed(versions) if with_deleted or not each.deleted)
 
@@ -75,7 +81,7 @@ class State:
         return next((each for each in versions if with_deleted or not each.deleted), None)
 
     def uses(self, context: str, id: int) -> dict[str, list[Version]]:
-        """Returns the versions that have this id, by subject."""
+        """Returns the versions that have the schema id `id` in `context`, grouped by subject."""
         return self._ids.get(context, {}).get(id, {})
 
     def with_id(self, context: str, id: int) -> Version | None:
@@ -84,7 +90,7 @@ class State:
         return None
 
     def with_guid(self, guid: str) -> list[Version]:
-        """Returns the schemas that have this GUID, as one version for each schema id."""
+        """Returns the stored schemas with this GUID. If several versions share a schema id, only one is included."""
         return [found for place in self._guids.get(guid, ()) if (found := self.with_id(*place)) is not None]
 
     def referrers(self, version: Version, with_deleted: bool) -> list[Version]:
@@ -93,7 +99,7 @@ class State:
         return [each for each in found if with_deleted or not each.deleted]
 
     def contexts(self) -> list[str]:
-        """Returns the default context, then the others in order."""
+        """Returns the names of all schema contexts: the default context first, and the rest in sorted order."""
         return [DEFAULT_CONTEXT, *sorted((self.recorded_contexts | self._ids.keys()) - {DEFAULT_CONTEXT})]
 
     def versions_in(self, scope: str) -> list[Version]:
@@ -130,7 +136,8 @@ class State:
     def tombstones(self, keys: Iterable[Key]) -> list[TopicRecord]:
         """Returns the tombstones for these keys.
 
-        A key that occurs in the topic in several JSON spellings gets one tombstone for each.
+        If different registries have encoded the same JSON key with different bytes, each encoding gets its own
+        tombstone.
         """
         return [
             TopicRecord(spelling, None)
@@ -141,8 +148,8 @@ class State:
     def repairs(self) -> list[TopicRecord]:
         """Returns the records to write to `_schemas` so that compaction does not keep a rejected record.
 
-        There is one for each key whose latest record was rejected. It holds the key's accepted value, or is a tombstone
-        if the key has none.
+        One record is returned for each key whose latest record was rejected. It repeats the last accepted value for
+        that key, or is a tombstone if no value was accepted.
         """
         accepted = {key: self.version(each.subject, each.version) for key, each in self._rejected.items()}
         return [TopicRecord(key, None if each is None else msgspec.json.encode(each)) for key, each in accepted.items()]
@@ -150,7 +157,10 @@ class State:
     # Records of the topic.
 
     def apply(self, raw_key: bytes | None, value: bytes | None) -> str | None:
-        """Applies the next record of the topic. Returns the reason if it is rejected or unreadable, else None."""
+        """Applies the next record of `_schemas` to the state.
+
+        Returns None on success, and the reason if the record is rejected or unreadable.
+        """
         try:
             key = _KEY.decode(raw_key or b"")
             problem = self._apply(key, raw_key or b"", value or None)

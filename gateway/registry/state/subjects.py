@@ -17,7 +17,7 @@ from gateway.registry.state.errors import INVALID_SUBJECT
 DEFAULT_CONTEXT: Final = "."
 ALL_CONTEXTS: Final = ":*:"
 ABOVE_CONTEXTS: Final = ":.__GLOBAL:"
-"""The scope whose settings apply in every context."""
+"""The special context name for global settings, which apply in every schema context."""
 NAME_CHARACTERS_MAX: Final = 4096
 _RESERVED: Final = ("__GLOBAL", "__EMPTY")
 _CONTROL: Final = re.compile("[\x00-\x1f\x7f-\x9f]")
@@ -40,7 +40,7 @@ def joined(context: str, name: str = "") -> str:
 
 
 def within(context: str, subject: str) -> str:
-    """Returns a subject's canonical name. If `subject` has no context prefix, it gets that of `context`."""
+    """Returns a subject's canonical name. If `subject` has no context prefix, the prefix for `context` is added."""
     if subject.startswith(ALL_CONTEXTS):
         return subject
     return joined(*split(subject)) if subject.startswith(":.") else joined(context, subject)
@@ -55,7 +55,10 @@ def context_named(text: str) -> str:
 
 
 def scopes_of(scope: str) -> list[str]:
-    """Returns the scopes whose settings apply to a subject or context: itself first, and then the wider ones."""
+    """Returns the levels whose settings apply to the subject or context `scope`, from narrowest to widest.
+
+    The first one is `scope` itself.
+    """
     return list(dict.fromkeys((scope, joined(context_of(scope)), ABOVE_CONTEXTS)))
 
 

@@ -1,9 +1,9 @@
-"""The calls about consumers: create and delete, subscribe and assign, seek and commit.
+"""The API v2 calls for consumer instances: create, delete, subscribe, assign, seek and commit.
 
 A partition that is created after the subscription is read from its start. With `read_committed`, `latest` and
-`positions/end` mean the last stable offset, so a consumer gets all of an open transaction. After an unclean leader
-election a consumer goes back to where the new leader's log differs, as Java's does. With `auto.offset.reset=none` it
-gets an error instead, and must seek.
+`positions/end` mean the last stable offset, so a consumer later receives all records of a transaction that is still
+open. After an unclean leader election, a consumer rewinds to the offset at which the new leader's log diverges, as
+Java's consumer does. With `auto.offset.reset=none` it gets an error instead, and must seek.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ from protocol.topic_names import topic_name_problem
 NAME_CHARACTERS_MAX: Final = 1000
 METADATA_CHARACTERS_MAX: Final = 8000
 KEPT_BYTES_MAX: Final = 12 << 20
-"""The bytes of fetched records that all consumers together keep between requests."""
+"""The limit on the total size of the fetched records that all consumer instances buffer between requests."""
 LISTED_MAX: Final = 10_000
 Listed = msgspec.Meta(max_length=LISTED_MAX)
 MinBytes = Annotated[int, msgspec.Meta(ge=-1)]
@@ -55,8 +55,8 @@ class _Creation(Body):
     kafka_auto_commit: str | bool | None = msgspec.field(default=None, name="enable.auto.commit")
     """The option `enable.auto.commit`, which is Kafka's name for the REST option `auto.commit.enable`.
 
-    Both names are accepted. If this one were ignored, the consumer could commit offsets although the user has turned
-    that off.
+    Both names are accepted. If Kafka's name were ignored, the consumer could commit offsets although the user has
+    turned that off.
     """
     min_bytes: MinBytes | None = msgspec.field(default=None, name="fetch.min.bytes")
     timeout_ms: Timeout | None = msgspec.field(default=None, name="consumer.request.timeout.ms")
@@ -191,7 +191,10 @@ Job = Callable[[Consumer], Any]
 
 
 def _as_job(prepare: Callable[[bytes], Job]) -> Callable[[Request, Caller, Instance], Awaitable[Any]]:
-    """Builds a handler that runs a job on the consumer instance. `prepare` creates the job from the request body."""
+    """Builds a request handler that runs an operation, such as a commit, on the request's consumer instance.
+
+    `prepare` takes the request body, and returns the function to call with the consumer.
+    """
 
     async def handle(request: Request, caller: Caller, instance: Instance) -> Any:
         response = await instance.do(prepare(await request.body()))
@@ -250,9 +253,9 @@ def _seek_to(place: int, body: bytes) -> Job:
 
 
 def _commit(body: bytes) -> Job:
-    """Returns the job that commits the offsets in a request body.
+    """Returns a function that makes a consumer commit the offsets in a request body.
 
-    The body has the offsets of the last processed records, so the job commits each offset plus one.
+    The body has the offsets of the last processed records, so the function commits each offset plus one.
     """
     given = decode_json(body, _Offsets).offsets if body.strip() else None
     offsets = None if given is None else {each.place: each.offset + 1 for each in given}

@@ -1,6 +1,6 @@
-"""Writes the records of a request. If one of them cannot be converted, none is written.
+"""Produces the records of an API v2 request. If any record cannot be serialized, none is produced.
 
-A write with a schema or a body above 8 KB costs more CPU time, because it needs a thread.
+A request costs more CPU time if it uses a schema or its body exceeds 8 KB, because it then needs a thread.
 """
 
 from __future__ import annotations
@@ -138,7 +138,10 @@ def _partition(request: Request) -> int | None:
 
 
 def _records(body: _Records) -> list[_Record]:
-    """Parses a produce request's records. As with Confluent, a wrong type is a 400, and an unknown field a 422."""
+    """Parses the records of a produce request.
+
+    As in Confluent's proxy, a field of the wrong type gives HTTP status 400, and an unknown field gives 422.
+    """
     try:
         given = msgspec.json.decode(body.records, type=list[msgspec.Raw] | None)
     except msgspec.DecodeError:

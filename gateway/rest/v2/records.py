@@ -1,7 +1,7 @@
 """Serves a consumer's request for records.
 
-The consumer's positions advance only if the HTTP client is still connected. Otherwise the client would miss the records
-of the response that it never received.
+The consumer's positions advance only if the HTTP client is still connected when the response is ready. Otherwise the
+client would miss the records of the response that it never received.
 """
 
 from __future__ import annotations
@@ -32,7 +32,10 @@ from protocol.records.record import Record
 
 TIMEOUT_MAX_MS: Final = 30_000
 TIMER_S: Final = 0.002
-"""The margin by which the event loop's timers may fire early."""
+"""How much too early the event loop's timers may fire.
+
+This margin is added to a wait, so that it reaches its deadline.
+"""
 
 
 class _ConsumerRecord(msgspec.Struct, gc=False):

@@ -19,7 +19,7 @@ from protocol.topic_names import topic_name_problem
 
 
 def topic_of(call: Call) -> Topic:
-    """Returns the topic that the path names. Raises RefusedError or ApiError."""
+    """Returns the topic that the URL's path names. Raises RefusedError or ApiError."""
     name = call.name("topic")
     try:
         if not topic_name_problem(name):
@@ -31,7 +31,10 @@ def topic_of(call: Call) -> Topic:
 
 
 def partition_of(call: Call, missing: int = PARTITION_NOT_FOUND) -> Partition:
-    """Returns the partition that the path names. Raises RefusedError, or ApiError with the code `missing`."""
+    """Returns the partition that the URL's path names.
+
+    Raises ApiError with the error code `missing` if the partition does not exist. May also raise RefusedError.
+    """
     for partition in topic_of(call).partitions:
         if str(partition.number) == call.name("partition"):
             return partition
@@ -39,7 +42,7 @@ def partition_of(call: Call, missing: int = PARTITION_NOT_FOUND) -> Partition:
 
 
 def offsets_of(call: Call, partition: Partition) -> tuple[int, int]:
-    """Returns the start and the end of the partition's log."""
+    """Returns the partition's (log start offset, end offset)."""
     place = TopicPartition(call.name("topic"), partition.number)
     return offsets_at(call.client, [place], EARLIEST)[place], offsets_at(call.client, [place], LATEST)[place]
 

@@ -33,7 +33,10 @@ def _word(kind: type[E], fields: Mapping[str, str], name: str) -> E:
 
 
 def _parse_acl(fields: Mapping[str, str]) -> tuple[Pattern, Entry]:
-    """Parses an ACL or ACL filter. A missing principal or host becomes empty, and a missing resource name None."""
+    """Parses an ACL or ACL filter.
+
+    A missing principal or host becomes empty, and a missing resource name becomes None.
+    """
     resource_type, pattern_type = (
         _word(ResourceType, fields, "resource_type"),
         _word(PatternType, fields, "pattern_type"),

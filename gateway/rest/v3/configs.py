@@ -29,7 +29,7 @@ class _Value(Body):
 
     @property
     def text(self) -> str | None:
-        """The setting's value as a string, since requests may also give numbers and booleans unquoted."""
+        """The setting's value as a string. A request may also give the value as a JSON number or boolean."""
         return self.value if self.value is None or isinstance(self.value, str) else str(self.value).lower()
 
 
@@ -46,7 +46,7 @@ class _Changes(Body):
 class _Owner(NamedTuple):
     resource: configs.Resource
     path: tuple[object, ...]
-    """The URL path segments of this resource's collection of settings."""
+    """The URL path segments under which the settings of this topic, broker or cluster are listed."""
     fields: dict[str, object]
 
 

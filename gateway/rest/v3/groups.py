@@ -1,4 +1,4 @@
-"""Consumer groups, their members and their lag."""
+"""The API v3 calls that describe consumer groups, their members and their lag."""
 
 from __future__ import annotations
 
@@ -94,7 +94,7 @@ def _assignments(call: Call, cluster: Cluster) -> Iterator[Resource]:
 
 
 def _lags(call: Call, cluster: Cluster) -> list[Resource]:
-    """Returns the group's lag in each partition where it has an offset, largest first."""
+    """Returns the group's lag in each partition for which the group has committed an offset, largest lag first."""
     group = _group_in_path(call)
     lags = [
         cluster.resource(

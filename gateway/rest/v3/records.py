@@ -1,7 +1,7 @@
 """Produces the records of a streamed JSON request, and streams back one result per record, in order.
 
-The HTTP status is 200 once the stream has begun, so each result has its own `error_code`. Records that arrive together
-are produced together.
+Once the response has begun with HTTP status 200, the status cannot change. So each result has its own `error_code`.
+Records that arrive together are produced together.
 """
 
 from __future__ import annotations
@@ -127,7 +127,7 @@ class _Stream:
         self._chosen: dict[SchemaSelector, ResolvedSchema | ApiError] = {}
         """The result or error of each schema lookup for the current batch of records.
 
-        Errors are cached too, so that an unavailable registry delays a batch only once.
+        Errors are cached too, so that an unavailable registry delays the batch only once, and not once per record.
         """
         self._uses_registry = False
 
@@ -182,10 +182,10 @@ class _Stream:
     def _bytes(
         self, part: str, given: _Data | None, headers: list[tuple[str, bytes | None]], fields: dict[str, Any]
     ) -> bytes | None:
-        """Serializes a record's key or value, as `part` says, and returns its bytes.
+        """Serializes a record's key or value, and returns the bytes. `part` is "key" or "value".
 
-        It also adds the type, size and schema to `fields`, for the response. If one of the `headers` holds the part's
-        schema id, that header is updated.
+        It also adds the type, size and schema to `fields`, for the response. If one of the `headers` holds the schema
+        id of that key or value, that header is updated.
         """
         if given is None or given.data == NULL:
             return None

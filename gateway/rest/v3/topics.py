@@ -1,4 +1,4 @@
-"""Topics, their partitions and their replicas."""
+"""The API v3 calls for topics, their partitions and their replicas."""
 
 from __future__ import annotations
 
