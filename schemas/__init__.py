@@ -2,17 +2,19 @@
 
 Start with `schema.py`. `parse` returns a `Schema`, which has a canonical text, checks compatibility with other schemas,
 and encodes and decodes values. `levels.py` checks a new schema against earlier ones. The package is pure: it opens no
-file and no connection. It imports a language and its libraries when a schema of that language is first parsed.
+file and no connection. The code and libraries for a schema language are imported when the first schema in that language
+is parsed.
 
-Each language's folder has its rules in `compatibility.py`, and `limits.py` has the limits for all. Values are converted
-from and to JSON in `avro/encoder.py`, `decoder.py` and `unions.py`, and in `protobuf/from_json.py` and `to_json.py`.
-All front ends call them through `client/schemas/serde.py`, or `client/schemas/decoder.py` where a schema is optional.
-`tests/features/values` compares the results with stock clients.
+Each language's folder has its compatibility rules in `compatibility.py`, and `limits.py` has the size limits for all
+languages. Values are converted from and to JSON in `avro/encoder.py`, `decoder.py` and `unions.py`, and in
+`protobuf/from_json.py` and `to_json.py`. The commands, the console and the REST proxy call these modules through
+`client/schemas/serde.py`, or `client/schemas/decoder.py` where a schema is optional. `tests/features/values` compares
+the results with stock clients.
 
 A schema's canonical text must stay identical to Confluent's, because registries that share a topic compare that text.
-In one case clients cannot load the canonical text. The stored text then stays as it is, and only the registry's
-response is corrected (`protobuf/enum_order.py`). `SCHEMA_EXAMPLES=5000` makes the tests in `tests/unit/schemas`
-generate that many random schemas.
+But clients cannot load that text if it lists negative constants first in a proto3 enum. The stored text then stays as
+it is, and only the registry's response is corrected (`protobuf/enum_order.py`). `SCHEMA_EXAMPLES=5000` makes the tests
+in `tests/unit/schemas` generate that many random schemas.
 """
 
 from __future__ import annotations
@@ -49,9 +51,9 @@ def parse(
 ) -> Schema:
     """Parses a schema, or raises InvalidSchemaError.
 
-    `references` has the direct references by name, and each of them carries its own references. Set `stored` if a
-    registry has already accepted the schema. Parsing then tolerates faults that older registries allowed, such as an
-    Avro default of the wrong type, or two definitions of one name.
+    `references` has the direct references by name, and each referenced schema carries its own references. Set `stored`
+    if a registry has already accepted the schema. Parsing then tolerates faults that older registries allowed, such as
+    an Avro default of the wrong type, or two definitions of one name.
     """
     if schema_type not in SCHEMA_TYPES:
         raise InvalidSchemaError(f"The schema type {shown(schema_type)} is none of {', '.join(SCHEMA_TYPES)}.")

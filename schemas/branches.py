@@ -1,5 +1,6 @@
-"""Helpers for Avro unions in decoded values, where a value is wrapped in its branch's name only if it would otherwise
-be ambiguous.
+"""Helpers for the union branches in decoded Avro values.
+
+A decoded value is wrapped as `{"branch": value}` only if its branch would otherwise be ambiguous.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ def _walk(root: FieldType) -> Iterator[FieldType]:
 
 
 def remove_branch_names(type_: FieldType, value: Any) -> Any:
-    """Returns a decoded value without the name wrappers of its union branches, as an application would see it."""
+    """Returns a decoded value without any `{"branch": value}` wrappers, as an application would see the value."""
     if type_.find_branch and isinstance(value, dict | list):
         label, value = type_.find_branch(value)
         type_ = type_.members[label]
@@ -46,8 +47,8 @@ def find_changed_branch(writer: FieldType, target: FieldType) -> tuple[str, str]
     """Checks whether converting values from the schema `writer` to `target` could pick the wrong union branch.
 
     The conversion goes through JSON, and the encoder picks among a union's record types by their field names. Suppose
-    that `Cat` has gained a field in `target`. An old `Cat` value may then fit `Dog` better, and the result is the pair
-    of the names `Cat` and `Dog`. Returns None if there is no such risk.
+    that `Cat` has gained a field in `target`. An old `Cat` value may then fit `Dog` better, and this function returns
+    `("Cat", "Dog")`. Returns None if there is no such risk.
     """
     written = {each.label: each.members.keys() for each in _walk(writer) if each.kind is Kind.RECORD}
     for union in find_unions(target):
@@ -61,8 +62,10 @@ def find_changed_branch(writer: FieldType, target: FieldType) -> tuple[str, str]
 
 
 def _fit(record: FieldType, names: Set[str]) -> int:
-    """Scores how well a set of field names matches a record: 2 for exactly its fields, 1 if defaults are needed, and 0
-    for no match.
+    """Scores how well the field names of a JSON object match an Avro record type.
+
+    The score is 2 if `names` are exactly the record's fields, 1 if only fields with defaults are missing, and 0
+    otherwise.
     """
     required = {name for name, each in record.members.items() if each.is_required}
     return (required <= names <= record.members.keys()) + (names == record.members.keys())

@@ -35,7 +35,7 @@ class InvalidValueError(ValueError):
 
 
 class NotJsonError(InvalidValueError):
-    """The text of a value is not JSON."""
+    """Raised if a key or value that is given as text is not valid JSON."""
 
     def __init__(self, cause: str) -> None:
         super().__init__(f"The value is not JSON: {cause}.")
@@ -45,7 +45,7 @@ class NotJsonError(InvalidValueError):
 class MismatchError(Exception):
     """Raised when part of a value does not match its schema.
 
-    Inside a union, the error is caught and the next branch is tried. If no branch matches, it becomes an
+    Inside a union, the error is caught and the next branch is tried. If no branch matches, the error becomes an
     InvalidValueError. The field's path is collected while the error propagates, and the message is built at the end, so
     valid values cost nothing extra.
     """

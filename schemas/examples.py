@@ -1,4 +1,4 @@
-"""Builds an example of a schema's value, as a template for a person to edit."""
+"""Builds an example value for a schema, as a template for a person to edit."""
 
 from __future__ import annotations
 
@@ -11,7 +11,10 @@ from schemas.schema import Schema
 
 PARTS_MAX: Final = 500
 _OPTIONAL_DEPTH: Final = 3
-"""The depth from which an example includes only required fields, so that a recursive type ends."""
+"""The nesting depth from which an example value includes only required fields.
+
+Without this limit, the example for a recursive type would be infinite.
+"""
 _DEPTH_MAX: Final = 30
 _SCALARS: Final[dict[Kind, Any]] = {
     **dict.fromkeys(INTEGERS | FRACTIONS, 0),
@@ -31,8 +34,8 @@ _SCALARS: Final[dict[Kind, Any]] = {
 def example_of(schema: Schema, message: str | None = None) -> Any:
     """Returns an example value for the schema, normally with its optional fields.
 
-    The optional fields are left out if that turns an invalid example into a valid one. The result can still be invalid,
-    for example because of a `pattern`.
+    If the example is valid only without the optional fields, they are left out. The result can still be invalid, for
+    example because of a `pattern`.
 
     Raises InvalidValueError if the schema defines no value type, such as a Protobuf file without messages.
     """

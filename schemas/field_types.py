@@ -62,33 +62,36 @@ class FieldType:
     precision: int | None = None
     """The total number of digits of a decimal; None if each value has its own precision."""
     scale: int | None = None
-    """The number of fractional digits of a decimal, or of the seconds in a time."""
+    """The number of digits after the point, for a decimal or for the seconds of a time."""
     is_required: bool = field(default=False, compare=False)
     """Whether the enclosing record cannot be encoded without this field."""
     is_optional: bool = field(default=False, compare=False)
-    """Whether this is a JSON Schema property that may be absent, which differs from being null or having a default."""
+    """Whether this is a JSON Schema property that may be absent.
+
+    An optional property is not necessarily nullable, and does not necessarily have a default.
+    """
     name: str = field(default="", compare=False)
     """The full name of a Protobuf message."""
     aliases: tuple[str, ...] = field(default=(), compare=False)
-    """The names that an Avro field had in earlier versions."""
+    """The names that an Avro field had in earlier versions of the schema."""
     label: str = field(default="", compare=False)
     """The name of an Avro type as a branch of a union: its full name, or a word such as `long`."""
     label_aliases: tuple[str, ...] = field(default=(), compare=False)
-    """The full names that an Avro type had in earlier versions."""
+    """The full names that an Avro type had in earlier versions of the schema."""
     number: int | None = field(default=None, compare=False)
-    """The number of a Protobuf field, which identifies it in all versions."""
+    """The number of a Protobuf field, which identifies the field in all versions of the schema."""
     oneof: str = field(default="", compare=False)
     """The name of the Protobuf `oneof` that contains the field."""
     size: int = field(default=0, compare=False)
     """The size of an Avro `fixed`, in bytes."""
     logical_type: str = field(default="", compare=False)
-    """The name of an Avro type's logical type; empty if it has none or an invalid one."""
+    """The logical type of an Avro type, such as "date". Empty if it is missing or invalid."""
     read_bytes: Callable[[bytes], str | None] | None = field(default=None, compare=False, repr=False)
     """A function that formats the raw bytes of an Avro logical type as text, or returns None if they are invalid."""
     symbols: Mapping[str, int] = field(default_factory=dict, compare=False, repr=False)
     """The allowed strings of an enum, each with its number or position."""
     default_symbol: str | None = field(default=None, compare=False)
-    """The symbol that an Avro enum uses in place of a symbol that it does not have."""
+    """The symbol that an Avro reader substitutes when it reads a symbol that is not in its enum."""
     load_default: Callable[[], Any] | None = field(default=None, compare=False, repr=False)
     """A function that returns the field's default as decoded JSON, or raises InvalidValueError.
 

@@ -1,4 +1,7 @@
-"""Parses JSON within limits, and prints it as Java's Jackson does, because registries compare schemas as text."""
+"""Parses the JSON of schemas within limits, and prints it as Java's Jackson library does.
+
+The output must match Jackson's, because registries compare schemas as text.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +43,7 @@ class Number(float):
 
 
 def java_double(value: float | str) -> Number:
-    """The number as Java's `Double.toString` writes it."""
+    """Returns a number that prints as Java's `Double.toString` would print `value`."""
     value = float(value)
     if not math.isfinite(value):
         return Number(name_of_non_finite(value))
@@ -51,7 +54,7 @@ def java_double(value: float | str) -> Number:
 
 
 def java_decimal(digits: str) -> Number:
-    """The number as Java's `BigDecimal.toString` writes it: with all its digits, and without a negative zero."""
+    """Returns a number that prints as Java's `BigDecimal.toString` would: with all its digits, and never as -0."""
     number = Decimal(digits)
     return Number(str(number if number else number.copy_abs()))
 

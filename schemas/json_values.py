@@ -18,7 +18,7 @@ from schemas.json_text import SINGLE_OVERFLOW, Number, shortest_float
 MAX_DIGITS = 1_000
 """The limit on a number's digits, and on its exponent.
 
-The time to convert a number grows with the square of its length.
+A limit is needed because the time to convert a number grows with the square of its length.
 """
 
 NON_FINITE = ("NaN", "Infinity", "-Infinity")
@@ -148,7 +148,7 @@ def as_float(value: float | Decimal, kind: str) -> float:
 
 
 def keeps_digits(value: float | Decimal, kind: str) -> bool:
-    """Whether a number looks unchanged after it is stored as a `float` or `double`, as `kind` says.
+    """Whether a number looks unchanged after it is stored as the type `kind`, which is "float" or "double".
 
     The stored number must either be exactly equal, or print with the same digits. For example, 0.1 has no exact binary
     form, but still prints as 0.1.

@@ -1,4 +1,4 @@
-"""The seven levels of compatibility, and the check of a new schema against the earlier versions of its subject."""
+"""The seven compatibility levels, such as BACKWARD, and the check of a new schema against earlier versions."""
 
 from __future__ import annotations
 
@@ -38,7 +38,10 @@ class Level(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Conflict:
-    """The newest earlier version that a new schema is incompatible with."""
+    """The result of a failed compatibility check: an earlier version, and how the new schema conflicts with it.
+
+    If several earlier versions conflict, this is the newest of them.
+    """
 
     version: int
     earlier: Schema
@@ -47,7 +50,7 @@ class Conflict:
     def messages(self) -> list[str]:
         """Returns the `messages` of the registry's response under `verbose=true`.
 
-        The registry appends `{validateFields: .., compatibility: ..}` as the last one.
+        The registry appends `{validateFields: .., compatibility: ..}` as the last message.
         """
         text = self.earlier.text
         quoted = f"'{text}'" if len(text) <= _QUOTED_CHARACTERS else f"<truncated> '{text[:_QUOTED_CHARACTERS]}...'"
@@ -61,11 +64,12 @@ class Conflict:
 def check(
     level: Level, new: Schema, earlier: Iterable[tuple[int, Schema]], *, lenient: bool = False
 ) -> Conflict | None:
-    """Checks a new schema against its subject's earlier versions. Returns the first conflict, or None if the level
-    allows the schema.
+    """Checks a new schema against its subject's earlier versions.
 
-    `earlier` yields (version, schema) pairs, the newest first. The check consumes only as many as it needs, so a
-    generator can parse them on demand.
+    Returns the first conflict, or None if the level allows the schema.
+
+    `earlier` yields (version, schema) pairs, the newest first. The check consumes only as many pairs as it needs, so a
+    generator can parse the schemas on demand.
     """
     if level is Level.NONE:
         return None

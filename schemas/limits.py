@@ -43,7 +43,7 @@ class LimitExceededError(Exception):
 class Budget:
     """A limit on the steps of a task whose cost cannot be predicted from the input's size.
 
-    `spend` raises LimitExceededError once it is used up.
+    `spend` raises LimitExceededError once the budget is used up.
     """
 
     __slots__ = ("_left", "_refusal")

@@ -20,12 +20,15 @@ from schemas.limits import (
 )
 
 References: TypeAlias = Sequence[tuple[str, "Schema"]]
-"""A schema's direct references, as (name, schema) pairs. A request may repeat a name."""
+"""A schema's direct references, as (name, schema) pairs.
+
+The same name may occur twice, because a registration request may repeat it.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Incompatibility:
-    """One reason why a reader cannot read a writer's data."""
+    """One reason why a reader schema cannot read the data of a writer schema."""
 
     error_type: str
     # An element of `messages` under `verbose=true`, in the form that Confluent's registry gives it.
@@ -77,10 +80,10 @@ class Schema(ABC):
     def incompatibilities(
         self, writer: Schema, *, reader_is_new: bool = True, lenient: bool = False
     ) -> list[Incompatibility]:
-        """Returns the reasons why this schema cannot read the writer's data; an empty list if it can.
+        """Returns the reasons why this schema cannot read data written with `writer`. Empty if it can.
 
-        `reader_is_new` affects only the wording. `lenient` selects JSON Schema's `compatibilityPolicy` LENIENT. If the
-        comparison exceeds a limit, the schemas count as incompatible.
+        `reader_is_new` affects only the wording of the messages. `lenient` selects JSON Schema's `compatibilityPolicy`
+        LENIENT. If the comparison exceeds a limit, the schemas count as incompatible.
         """
         sides = Sides("new", "old") if reader_is_new else Sides("old", "new")
         if not isinstance(writer, type(self)):
@@ -116,11 +119,13 @@ class Schema(ABC):
         return self.encode(json_values.load(text), message, avro_json=avro_json)
 
     def decode(self, data: bytes, *, avro_json: bool = False) -> Any:
-        """Decodes the bytes that follow a record's magic byte and schema id to a JSON value, or raises
-        InvalidValueError.
+        """Decodes a key or value to a JSON value, or raises InvalidValueError.
 
-        `avro_json` asks for the JSON of Confluent's REST proxy. For Avro that is its JSON encoding: unions name their
-        branch, and logical types are not interpreted. Protobuf's fields then have their JSON names, in lowerCamelCase.
+        `data` is what follows the magic byte and the schema id.
+
+        `avro_json` asks for the JSON of Confluent's REST proxy. For Avro, this is Avro's JSON encoding: a union is
+        `{"branch": value}`, and logical types are not interpreted. For Protobuf, the fields then have their JSON names,
+        in lowerCamelCase.
         """
         try:
             return self._decode(bytes(data), avro_json)
@@ -128,8 +133,9 @@ class Schema(ABC):
             raise InvalidValueError(describe_limit_error(error)) from None
 
     def decode_json(self, data: bytes, *, avro_json: bool = False) -> bytes:
-        """Decodes a record's bytes like `decode`, but to one line of JSON text, which `encode_json` turns into the same
-        value again.
+        """Decodes a record's bytes like `decode`, but returns one line of JSON text.
+
+        Passing that text to `encode_json` encodes the same value again.
         """
         return json_values.dump(self.decode(data, avro_json=avro_json))
 
@@ -143,15 +149,15 @@ class Schema(ABC):
     def split_indexes(self, data: bytes) -> tuple[bytes, bytes]:
         """Splits the result of `encode` into (message indexes, payload).
 
-        The indexes say which message of a Protobuf schema was encoded, and belong with the schema id. For Avro and JSON
-        Schema they are empty.
+        The indexes say which message of a Protobuf schema was encoded, and are stored next to the schema id. For Avro
+        and JSON Schema they are empty.
         """
         return b"", data
 
     def message_of(self, data: bytes) -> str | None:
         """Returns the name of the Protobuf message in `data`, for use with `encode`; None for other languages.
 
-        `decode` must have accepted the data.
+        Call this only with data that `decode` has accepted.
         """
         return None
 
@@ -177,7 +183,7 @@ class Schema(ABC):
 
     @abstractmethod
     def find_conflict(self) -> str | None:
-        """Returns the name of a type or a file that the schema and its references define in different ways."""
+        """Returns the name of a type or file that the schema and its references define in different ways, or None."""
 
     def _every_reference(self) -> list[tuple[str, Self]]:
         """Returns all direct and indirect references as (name, schema) pairs.

@@ -1,5 +1,7 @@
-"""Checks whether a reader schema can resolve a writer schema, with the results and paths of Java's
-`SchemaCompatibility`."""
+"""Checks whether an Avro reader schema can read data that was written with a writer schema.
+
+The results, and the paths in error messages, match those of Java's `SchemaCompatibility`.
+"""
 
 from __future__ import annotations
 
@@ -139,7 +141,7 @@ class _Comparison:
     def _candidates(self, union: Type, writer: Type) -> list[Type]:
         """Returns the branches of the reader's union whose name or kind matches the writer's type.
 
-        An index keeps the comparison linear for unions of thousands of records.
+        The branches are looked up in an index, so that comparing unions of thousands of records takes only linear time.
         """
         if union not in self._branches:
             index = self._branches[union] = {}

@@ -1,5 +1,6 @@
-"""Detects Avro type names that have several different definitions in a schema and its references. Values whose meaning
-depends on the definition are rejected.
+"""Detects Avro type names that have several different definitions in a schema and its references.
+
+A value is rejected if its meaning depends on which of the definitions is used.
 
 A client keeps only one definition for each name: Java keeps the first that it meets, and confluent-kafka the last.
 Avro's encoding contains no field names, so clients with different definitions can decode the same bytes to different
@@ -36,8 +37,10 @@ class Conflicts:
         self.names = list(self._decoders)
 
     def check_written(self, data: bytes) -> None:
-        """Raises InvalidValueError unless the encoded bytes decode to the same value under every conflicting
-        definition.
+        """Checks that newly encoded bytes mean the same to every client. Raises InvalidValueError otherwise.
+
+        The schema's references may define one type name in several ways. `data` must decode to the same value with each
+        of these definitions.
         """
         own = self._read(self._own, data)
         for name, decoders in self._decoders.items():

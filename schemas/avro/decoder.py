@@ -1,4 +1,4 @@
-"""Decodes Avro's binary encoding to JSON values, which `encoder.py` encodes to the same bytes again."""
+"""Decodes Avro's binary encoding to JSON values. Encoding such a value with `encoder.py` gives the original bytes."""
 
 from __future__ import annotations
 
@@ -24,7 +24,8 @@ class Decoder:
         With `plain=None`, the decoder produces Avro's JSON encoding, in which a union is `{"branch": value}`. To get
         plain JSON instead, pass the matching encoder as `plain`.
 
-        `override` is another definition of a named type. The decoder uses it wherever that name occurs.
+        `override` is an alternative definition of a named type. The decoder uses it in place of the schema's own
+        definition of that name.
         """
         self._plain = plain
         self._override = override

@@ -26,13 +26,18 @@ _ABSENT: Any = object()
 
 
 class Form(Enum):
-    """Which JSON convention the input follows. This decides the meaning of a value that could be read in two ways."""
+    """How JSON input represents Avro values: as plain JSON, in Avro's JSON encoding, or as a field's default.
+
+    The choice decides the meaning of a value that could be read in two ways.
+    """
 
     PLAIN = auto()
     AVRO_JSON = auto()
     DEFAULT = auto()
-    """The convention for a field's default value. A string given for a decimal holds the decimal's bytes, and a union
-    takes the first branch that the value fits."""
+    """The JSON representation of a field's default value in an Avro schema.
+
+    A string given for a decimal holds the decimal's bytes, and a union takes the first branch that the value fits.
+    """
 
 
 class Encoder:

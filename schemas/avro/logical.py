@@ -42,7 +42,7 @@ _BINARY = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]")
 
 
 def logical_type(type_: Type) -> str | None:
-    """Returns the name of a type's logical type, or None if it has none or an invalid one.
+    """Returns the logical type of an Avro type, such as "date", or None if it is missing or invalid.
 
     Avro ignores invalid logical types.
     """
@@ -148,7 +148,10 @@ def _time_number(name: str, digits: int, value: Any) -> Any:
 
 
 def _is_short(decimal: Type) -> bool:
-    """Whether a decimal type is small enough to be shown as digits. Larger decimals are left as bytes."""
+    """Whether a decimal type has few enough digits for its values to be shown as numeric text.
+
+    Otherwise the values are shown as bytes.
+    """
     return bool(max(decimal.properties["precision"], decimal.size) <= MAX_DIGITS)
 
 
@@ -163,7 +166,7 @@ def _decimal_text(scale: int, raw: bytes) -> str | None:
 
 
 def _padded_if_numeric(raw: bytes) -> str | None:
-    """Returns a decimal's raw bytes as a string that cannot be mistaken for digits, or None if there is no such risk.
+    """Returns a decimal's raw bytes as a string that cannot be mistaken for digits, or None if no change is needed.
 
     For example, the single byte 0x31 is the value 49, but as a string it reads "1". The result has a zero byte in
     front, which removes the ambiguity without changing the value.
@@ -186,7 +189,8 @@ def _as_decimal(value: Any) -> Decimal | None:
 class _DecimalParser:
     """Converts a JSON value to the bytes of an Avro decimal.
 
-    A string may hold the decimal's digits, or its bytes as in Avro's JSON encoding; an ambiguous string is rejected.
+    A string may hold the decimal's digits, such as "19.99". It may also hold the raw bytes, as in Avro's JSON encoding.
+    A string that could be either is rejected.
     """
 
     def __init__(self, type_: Type, avro_json: bool) -> None:
@@ -242,7 +246,7 @@ class _DecimalParser:
 def _big_decimal_text(raw: bytes) -> str | None:
     """Formats a big-decimal as text, or returns None if it is malformed or too large.
 
-    Its bytes hold the unscaled number as Avro `bytes`, and then the scale as an int.
+    `raw` holds the unscaled number as Avro `bytes`, and then the scale as an int.
     """
     source = Input(raw)
     try:

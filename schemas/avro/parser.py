@@ -28,7 +28,8 @@ _MAX_DEFAULT_STEPS = 500_000
 class Parser:
     """Parses the JSON of one Avro schema into types.
 
-    The methods' `where` argument is the subject of an error message, such as "The schema" or "The field 'a' of 'R'".
+    The methods' `where` argument is the phrase with which an error message begins, such as "The schema" or "The field
+    'a' of 'R'".
     """
 
     def __init__(self, referenced: Mapping[str, Type], stored: bool) -> None:
@@ -212,7 +213,7 @@ class Parser:
 
 
 class _Where:
-    """The place in a schema that an error message names. It is formatted only when an error is raised."""
+    """The place in a schema that an error message names. The text is built only when an error is raised."""
 
     __slots__ = ("_field", "_owner")
 

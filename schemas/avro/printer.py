@@ -1,4 +1,7 @@
-"""Prints types as Java's `Schema.toString` does: its order of attributes, and each name defined at its first use."""
+"""Prints Avro types as JSON, exactly as Java's `Schema.toString` does.
+
+Attributes come in Java's order, and each named type is defined where it is first used.
+"""
 
 from __future__ import annotations
 
@@ -92,8 +95,10 @@ def _qualify(name: str, namespace: str) -> str:
 
 
 def _normal_default(type_: Type, value: Any) -> Any:
-    """Normalizes a field's default: sorts keys, and writes numbers according to their type, so that a double's 1
-    becomes 1.0.
+    """Normalizes the default value of an Avro field.
+
+    Object keys are sorted, and numbers are written according to the field's type. For example, the default 1 of a
+    double becomes 1.0.
     """
     if type_.kind == "union":
         type_ = next((each for each in type_.members if _has_form(each, value)), type_)

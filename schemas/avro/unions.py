@@ -22,7 +22,7 @@ from schemas.json_values import NON_FINITE, is_number, keeps_digits
 
 Writer: TypeAlias = Callable[[Output, Any, int], None]
 _Fits: TypeAlias = dict[int, bytearray]
-"""The encoded bytes of a value for each union branch that it fits, by branch index."""
+"""Maps the index of each union branch that a value fits to the value's bytes when encoded with that branch."""
 
 _NUMBERS = (int, float, Decimal)
 _CLASSES: dict[str, tuple[type, ...]] = {
@@ -101,8 +101,9 @@ class Union:
             return True
 
     def find_branch(self, value: Any) -> tuple[str, Any]:
-        """Finds the union branch of a decoded value. Returns the branch's name, and the value without its `{"branch":
-        ...}` wrapper, if it has one.
+        """Finds the union branch of a decoded value, and returns (branch name, bare value).
+
+        The bare value has no `{"branch": ...}` wrapper.
 
         A decoded record has all its fields, so the branch can usually be found by comparing field names, without
         encoding the value.

@@ -1,7 +1,10 @@
-"""Estimates from a pattern how much memory matching it can take, because the `regex` library can limit only the time.
+"""Estimates how much memory the matching of a regular expression can take.
+
+The estimate is needed because the `regex` library can limit only the time of a match.
 
 `regex` keeps a backtracking point for each group, alternative and repetition that it passes. Only a repeated group
-makes their number grow with the text: `[a-z]*` keeps one point for any text, and `(a|b)*` three per character.
+makes the number of these points grow with the text: `[a-z]*` keeps one point for any text, and `(a|b)*` three per
+character.
 """
 
 from __future__ import annotations
@@ -31,10 +34,9 @@ class _Part(NamedTuple):
 
 
 def longest_text(tokens: Sequence[re.Match[str]]) -> float:
-    """Returns the length of the longest text that the pattern can be matched against within `MAX_POINTS` backtracking
-    points.
+    """Returns the maximum text length for which matching a pattern needs at most `MAX_POINTS` backtracking points.
 
-    `tokens` is the pattern, as tokenized by `patterns.py`.
+    `tokens` is the regular expression, as tokenized by `patterns.py`.
     """
     captures = sum(1 for each in tokens if each.lastgroup == "open" and _CAPTURES.fullmatch(each[0]))
     groups: list[tuple[str, list[list[_Part]]]] = [("", [[]])]

@@ -1,8 +1,8 @@
-"""Checks whether a reader's JSON Schema accepts the values of a writer's schema, by the rules of Confluent Schema
-Registry 8.
+"""Checks whether a reader's JSON Schema accepts the values of a writer's schema.
 
-The rules compare the schemas keyword by keyword, and do not reason about sets of values. So they reject some harmless
-changes and allow some harmful ones. docs/develop/schemas.md lists these.
+The rules are those of Confluent Schema Registry 8. They compare the schemas keyword by keyword, and do not reason about
+sets of values. So they reject some harmless changes and allow some harmful ones. docs/develop/schemas.md lists these
+cases.
 """
 
 from __future__ import annotations
@@ -65,8 +65,8 @@ class _Comparison:
     def run(self, reader: Node, writer: Node) -> list[Fault]:
         """Compares two JSON Schemas, and returns the incompatibilities.
 
-        A recursive pair of subschemas is first assumed to be compatible; if that proves wrong, the comparison is
-        repeated.
+        In recursive schemas, comparing two subschemas can lead back to the same pair. That pair is then assumed to be
+        compatible. If the assumption proves wrong, the whole comparison is repeated.
         """
         while True:
             faults = finish(self._compare(reader, writer))
@@ -158,8 +158,9 @@ class _Comparison:
     def _find_partner(
         self, index: int, reader: Shape, writer: Shape, partners: dict[int, int], tried: set[int]
     ) -> Walk[bool]:
-        """Tries to pair the writer's branch `index` with a compatible branch of the reader, and returns whether it
-        could.
+        """Tries to pair the writer's branch `index` with a compatible branch of the reader's schema.
+
+        A branch is one entry of an `anyOf`, `oneOf` or `allOf`. Returns whether a pair was found.
 
         This is the augmenting-path step of a maximum bipartite matching, so it may rearrange earlier pairs. `partners`
         has the pairs so far, as a map from reader index to writer index.
@@ -182,10 +183,10 @@ class _Comparison:
         return False
 
     def _cause(self, reader: Shape, writer: Shape, partners: dict[int, int]) -> Walk[Fault | None]:
-        """Returns an incompatibility that explains why a branch of the writer found no partner in the reader, or None.
+        """Explains why a branch of the writer's schema could not be paired with any branch of the reader's schema.
 
-        It takes the first unpaired writer branch for which the reader has an unpaired branch of the same kind, and
-        compares the two.
+        The function takes the first unpaired writer branch for which the reader has an unpaired branch of the same
+        kind. It compares the two, and returns an incompatibility between them, or None.
         """
         matched = set(partners.values())
         free = [self._shapes.of(each) for index, each in enumerate(reader.branches) if index not in partners]
@@ -259,8 +260,8 @@ class _Comparison:
     def _check_covered(self, schema: Node, writer: Shape, step: Step) -> Faults:
         """Checks a property or array item that only the reader's schema declares.
 
-        The writer's data may still contain it, for example under `additionalProperties`. The reader's `schema` for it
-        must accept every value that the writer allowed there.
+        The writer's data may still contain that property or item, for example under `additionalProperties`. So the
+        reader's subschema, `schema`, must accept every value that the writer allowed there.
         """
         before = self._schema_for_others(writer, step)
         faults: list[Fault] = (yield self._compare(schema, before, step)) if before else []
@@ -287,8 +288,9 @@ class _Comparison:
         return faults
 
     def _schema_for_others(self, shape: Shape, step: Step) -> Node | None:
-        """Returns the subschema that applies to a property or item that `shape` does not list by name or position, or
-        None.
+        """Returns the subschema for a property or array item that `shape` does not declare, or None if there is none.
+
+        For example, an undeclared property may fall under `additionalProperties`.
         """
         if shape.kind == "object":
             for pattern, schema in shape["patternProperties"] or ():
@@ -394,8 +396,8 @@ def _rest(shape: Shape) -> tuple[Node | None, Node | None]:
     """Returns the two subschemas that apply to the undeclared members of an object or array.
 
     For an object, they are (`additionalProperties`, `unevaluatedProperties`). For an array, they are the corresponding
-    keywords for items. A missing keyword gives None. The first result is also None if its value is `true`, which allows
-    everything just as a missing keyword does.
+    keywords for items. A missing keyword gives None. The first item is also None if the keyword's value is `true`,
+    because `true` allows everything, as a missing keyword does.
     """
     if shape.kind == "object":
         additional, unevaluated = shape["additionalProperties"], shape["unevaluatedProperties"]

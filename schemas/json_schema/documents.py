@@ -1,4 +1,4 @@
-"""Indexes the JSON of one schema: its draft, and the subschemas that `$id` and anchors name."""
+"""Indexes a JSON Schema document: finds its draft version, and the subschemas that have an `$id` or an anchor."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ SCHEMA_OBJECTS = frozenset({"properties", "patternProperties", "dependencies", "
 
 @dataclass(eq=False, slots=True, repr=False)
 class Resource:
-    """A schema with a URI of its own, against which the references inside it are resolved."""
+    """A JSON Schema or subschema that has its own URI. References inside the schema are resolved against that URI."""
 
     uri: str
     root: Any

@@ -1,4 +1,4 @@
-"""The changes that make two JSON Schemas incompatible: Confluent's error types, their paths, and their sentences."""
+"""The changes that make two JSON Schemas incompatible, each with Confluent's error type, a path and an explanation."""
 
 from __future__ import annotations
 
@@ -19,8 +19,8 @@ class Step(NamedTuple):
 class Fault(NamedTuple):
     """One incompatibility between two subschemas.
 
-    The path starts at these subschemas, not at the root. Each pair of subschemas is compared only once, and the same
-    fault is reused for every path that leads to the pair.
+    The error's path is relative to these subschemas, and not to the root schema. That is because each pair of
+    subschemas is compared only once, and the same fault is reused for every path that leads to the pair.
     """
 
     error_type: str

@@ -37,7 +37,7 @@ def field_type(*alternatives: Node) -> FieldType:
 
 
 def _parts(node: Node | None, keywords: tuple[str, ...]) -> list[Node]:
-    """Returns the node, and the nodes that it includes by `$ref` and by these keywords."""
+    """Returns `node`, and all subschemas that it includes through `$ref` or through `keywords`, such as `allOf`."""
     found: dict[Node, None] = {}
     stack = [node]
     while stack:
@@ -98,7 +98,10 @@ def _properties(nodes: list[Node]) -> dict[str, FieldType]:
 
 
 def _common_type(definitions: list[Node]) -> FieldType:
-    """Returns the type of a property or an element that several branches define."""
+    """Returns one type for a property or array element that several subschemas define.
+
+    For example, two branches of an `anyOf` may define the same property.
+    """
     types = {each.kind: each for each in map(field_type, reversed(definitions)) if each.kind is not Kind.ANY}
     if len(types) == 1:
         [(kind, type_)] = types.items()

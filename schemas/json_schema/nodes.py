@@ -1,7 +1,7 @@
 """Checks the keywords of a schema, and links its subschemas and references into a graph of nodes.
 
-A `$ref` leads into the schema itself or into one of its references. It never leads to a network or a file. As in
-Confluent's registry, a definition that nothing refers to is not looked at.
+A `$ref` can point into the schema itself, or into another registered schema that it references. Nothing is ever loaded
+from the network or from a file. As in Confluent's registry, a definition that nothing refers to is not checked.
 """
 
 from __future__ import annotations
@@ -59,7 +59,10 @@ class Graph:
 
 
 def comparable(value: Any, budget: Budget | None = None) -> Hashable:
-    """Returns a hashable key under which JSON values are equal by JSON Schema's rules: 1 equals 1.0, but not true."""
+    """Returns a hashable key for a JSON value. Two keys are equal if JSON Schema considers the values equal.
+
+    For example, 1 equals 1.0, but does not equal true.
+    """
     if budget:
         budget.spend()
     if isinstance(value, dict):
@@ -139,8 +142,8 @@ class Linker:
     def _refuse(self, path: _Path, cause: str) -> None:
         """Reports an invalid subschema at `path`.
 
-        For a new schema, this raises InvalidSchemaError. For a schema that a registry has already stored, it just
-        returns, and the caller ignores the invalid part.
+        For a new schema, this raises InvalidSchemaError. For a schema that a registry has already stored, the method
+        just returns, and the caller ignores the invalid part.
         """
         if not self._stored:
             raise InvalidSchemaError(f"The schema at {shown(_pointer(path))} {cause}.")

@@ -1,8 +1,9 @@
-"""Runs untrusted regular expressions within limits: on their size before compiling, and on time and memory when
-matching.
+"""Runs untrusted regular expressions within limits.
+
+A pattern's size is checked before it is compiled. Time and memory are limited during matching.
 
 The console searches with RE2, which needs no such limits. But RE2 has no look-around, which schemas use for rules such
-as `^(?!test-)` and `(?=.*[0-9])`, and it has no wheel for Alpine. So schemas use the `regex` library.
+as `^(?!test-)` and `(?=.*[0-9])`, and RE2 has no wheel for Alpine. So schemas use the `regex` library.
 """
 
 from __future__ import annotations
@@ -60,8 +61,9 @@ class Pattern:
 
 
 def _translate(tokens: list[re.Match[str]], budget: Budget) -> str:
-    """Translates a tokenized JSON Schema pattern into the syntax of the `regex` library, and charges the budget for its
-    repetitions.
+    """Translates a tokenized JSON Schema pattern into the syntax of the `regex` library.
+
+    Repetitions such as `a{1000}` are charged to `budget`, which limits the size of patterns.
     """
     pieces = []
     groups = [0]

@@ -50,7 +50,7 @@ class JsonSchema(Schema):
         return field_type(self._graph.root)
 
     def encode_json(self, text: bytes, message: str | None = None, *, avro_json: bool = False) -> bytes:
-        """Validates JSON text against the schema, and returns it compacted, with its numbers exactly as written."""
+        """Validates JSON text against the schema, and returns the text compacted, with numbers exactly as written."""
         with translate_limit_errors(InvalidValueError):
             _check_nesting(text)
             validate(self._graph, json_values.load(text))
@@ -59,7 +59,8 @@ class JsonSchema(Schema):
     def decode_json(self, data: bytes, *, avro_json: bool = False) -> bytes:
         """Returns a record's JSON text, compacted.
 
-        Like Confluent's deserializers by default, this does not validate, so every stored record can be read.
+        The text is not validated against the schema, so every stored record can be read. Confluent's deserializers do
+        the same by default.
         """
         with translate_limit_errors(InvalidValueError):
             _check_nesting(data)

@@ -2,8 +2,8 @@
 
 Each shape has exactly one kind, such as string or `anyOf`, because Confluent's rules compare only shapes of the same
 kind. A subschema with several kinds of constraints becomes an `allOf` of them, and a list of types becomes an `anyOf`.
-For example, `{"type": "string", "enum": [..]}` becomes an `allOf` with two branches, which is why error messages about
-it mention branches.
+For example, `{"type": "string", "enum": [..]}` becomes an `allOf` with two branches, so error messages about that
+schema mention branches.
 """
 
 from __future__ import annotations

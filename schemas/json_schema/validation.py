@@ -51,8 +51,9 @@ def validate(graph: Graph, value: Any) -> None:
 
 
 def exact(number: float) -> Fraction:
-    """Returns a number's exact decimal value as written, not its nearest binary fraction, so that 0.3 is a multiple of
-    0.1.
+    """Returns a number's exact decimal value as it was written, and not the nearest binary fraction.
+
+    Otherwise 0.3 would not be a multiple of 0.1.
     """
     return Fraction(json_values.exact(number))
 
@@ -195,7 +196,8 @@ class _Validation:
     def _branches(self, schemas: list[Node], value: Any, seen: Seen, enough: int) -> int:
         """Returns how many of the subschemas in `schemas` the value matches. Counting stops at `enough`.
 
-        If the value matches none, raises the MismatchError with the longest path, which is the most informative one.
+        If the value matches none, raises one subschema's MismatchError. The error with the longest path is chosen,
+        because it is the most informative.
         """
         fitting = 0
         farthest = MismatchError("fits no branch of the schema", value)

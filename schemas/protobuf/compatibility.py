@@ -1,6 +1,7 @@
 """Checks whether a reader's .proto file can read a writer's messages, by the rules of Confluent Schema Registry 8.
 
-Messages are matched by name, and fields by number. Enums and their constants may change in any way.
+Messages are matched by name, and fields by number. Enums and their constants may change in any way without breaking
+compatibility.
 
 For a field that moves into or out of a `oneof`, this module follows Confluent's version 8.5. Versions up to 8.3 miss a
 change of such a field's type, and reject some harmless moves.
@@ -98,8 +99,7 @@ class _Comparison:
         return self._results[reader, writer]
 
     def _merged_oneofs(self, message: Declaration, oneofs: list[Block], written: Fields) -> Iterator[Incompatibility]:
-        """Yields an incompatibility for each of the reader's oneofs that contains two fields which the writer can set
-        together.
+        """Yields an incompatibility for each oneof of the reader that has two fields which the writer can set together.
 
         The reader would lose one of the two values, because a oneof holds only one.
         """
@@ -146,8 +146,9 @@ class _Comparison:
     def _types(self, read: _Type, written: _Type) -> Walk[tuple[str | None, list[Incompatibility]]]:
         """Compares a field's type in the reader's and the writer's schema, and returns (error type, details).
 
-        The error type is Confluent's name for the incompatibility, or None if the types are compatible. The details are
-        empty unless the field's type is an imported message. They then list the incompatibilities inside that message.
+        The error type is Confluent's name for the incompatibility, or None if the types are compatible. If the field's
+        type is an imported message, the details list the incompatibilities inside that message. Otherwise the details
+        are empty.
         """
         if read.kind != written.kind:
             return "FIELD_KIND_CHANGED", []
@@ -170,9 +171,9 @@ class _Comparison:
 
 
 def _by_number(message: Message) -> Fields:
-    """Returns a message's fields, each with its oneof, by field number.
+    """Returns a message's fields by field number, each paired with the oneof that contains it, if any.
 
-    Groups are omitted, because Confluent's registry ignores them.
+    Fields with proto2's `group` syntax are omitted, because Confluent's registry ignores them.
     """
     return {field.number: (field, oneof) for field, oneof in message.all_fields() if not field.group}
 

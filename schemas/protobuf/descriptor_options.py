@@ -1,7 +1,7 @@
-"""Converts options between the syntax tree and a Protobuf descriptor.
+"""Converts Protobuf options between the syntax tree of a .proto file and a descriptor.
 
-Protobuf's own options are converted, and so are Confluent's `*_meta` options, because serializers find the tags of
-fields there. Other custom options are dropped, as in Confluent's registry.
+Protobuf's own options are converted, and so are Confluent's `*_meta` options, because serializers read the tags of
+fields from those options. Other custom options are dropped, as in Confluent's registry.
 """
 
 from __future__ import annotations
@@ -25,8 +25,9 @@ _NEVER = {"uninterpreted_option"}
 
 @cache
 def _meta_holder() -> Any:
-    """Returns a message class that decodes and encodes Confluent's meta option, and preserves the order of its
-    parameters.
+    """Returns a Protobuf message class for decoding and encoding Confluent's `*_meta` options.
+
+    The class keeps an option's `params` in their original order, which a Protobuf map would not do.
     """
     from schemas.protobuf.to_descriptor import to_descriptor
 
@@ -85,9 +86,9 @@ def _value(field: Any, value: Any) -> Value:
 
 
 def write_options(element: Any, options: list[Option]) -> None:
-    """Sets options from the syntax tree on a descriptor element.
+    """Copies options from the syntax tree of a .proto file to a descriptor element, such as a field.
 
-    An option that does not match its declaration is skipped, since it has no effect on encoded values.
+    An option whose value does not match its declaration is skipped, since it has no effect on encoded values.
     """
     for option in options:
         value = option.nested_value()

@@ -9,7 +9,7 @@ from google.protobuf.descriptor import FieldDescriptor
 TYPE = "@type"
 """The JSON key that holds the name of a message type. It is used inside an Any, and at the top of a record's value."""
 UNKNOWN = "@unknown"
-"""The JSON key under which fields that the schema does not define are kept, in Base64."""
+"""The JSON key that holds the Base64-encoded bytes of any fields that the schema does not define."""
 
 PACKAGE = "google.protobuf."
 STRUCT, VALUE, LIST_VALUE, NULL_VALUE = (PACKAGE + each for each in ("Struct", "Value", "ListValue", "NullValue"))
@@ -19,7 +19,7 @@ WRAPPERS = frozenset(
     for each in ("Double", "Float", "Int64", "UInt64", "Int32", "UInt32", "Bool", "String", "Bytes")
 )
 WITH_OWN_JSON = frozenset({*AS_TEXT, *WRAPPERS, STRUCT, VALUE, LIST_VALUE, f"{PACKAGE}Any"})
-"""The well-known message types that have a special JSON form instead of an object of their fields."""
+"""The well-known message types, such as Timestamp, whose JSON form is not a plain object of their fields."""
 INTEGERS = {
     FieldDescriptor.CPPTYPE_INT32: ("int32", range(-(2**31), 2**31)),
     FieldDescriptor.CPPTYPE_INT64: ("int64", range(-(2**63), 2**63)),

@@ -1,4 +1,4 @@
-"""The syntax tree of a .proto file. It keeps names as written and the order of declarations, for printing."""
+"""The syntax tree of a .proto file. Names and the order of declarations are kept as written, for printing."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ SCALARS = {
 
 
 class Word(NamedTuple):
-    """A value without quotes: a number, true, false, or the constant of an enum."""
+    """An unquoted value in a .proto file: a number, true, false, or the name of an enum constant."""
 
     text: str
 

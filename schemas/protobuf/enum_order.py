@@ -1,9 +1,9 @@
 """Moves a proto3 enum's zero constant back to the front, if normalization has sorted negative constants before it.
 
-The registry must store the normalized text exactly as Confluent's registry prints it, because ids and lookups depend on
-that text. But protoc and the Protobuf runtimes require the zero constant to come first. So the text is corrected when
-it is sent to a client. The correction edits the text directly, because the registry does not parse a schema in order to
-return it.
+The registry must store the normalized text exactly as Confluent's registry prints it, because schema ids and lookups
+depend on that text. But protoc and the Protobuf runtimes require the zero constant to come first. So the text is
+corrected when it is sent to a client. The correction edits the text directly, because the registry serves stored
+schemas without parsing them.
 """
 
 from __future__ import annotations

@@ -29,8 +29,8 @@ def message_type(message: Any) -> FieldType:
 def _members(message: Any) -> dict[str, FieldType]:
     """Returns the types of a message's fields, by name.
 
-    A field without presence tracking, such as a plain proto3 scalar, always has a value, so it gets a default. Other
-    fields may be absent from a message, and get none.
+    A field without presence tracking, such as a plain proto3 scalar, always has a value, so its `FieldType` gets a
+    default. Other fields may be absent from a message, and get no default.
     """
     printer = JsonPrinter(json_names=False)
     return {

@@ -1,4 +1,4 @@
-"""The descriptors of a schema and of the files that it needs."""
+"""Builds the Protobuf descriptors of a schema and of the .proto files that it depends on."""
 
 from __future__ import annotations
 

@@ -111,9 +111,9 @@ def _reserved(given: Any, beyond: int) -> list[Ranges]:
 
 
 def _range(given: Any, beyond: int) -> tuple[int, int | None]:
-    """Converts a descriptor's number range to (first, last), with None as `last` for a single number.
+    """Converts a descriptor's `reserved` or `extensions` range to (first, last). For a single number, `last` is None.
 
-    `beyond` is 1 for a message's ranges, whose end is exclusive, and 0 for an enum's.
+    `beyond` is 1 for a message's ranges, whose end is exclusive, and 0 for an enum's ranges, whose end is inclusive.
     """
     last = given.end - beyond
     return given.start, None if last == given.start else last
@@ -130,7 +130,7 @@ def _text(text: str | bytes) -> str:
 def _name(name: str | bytes) -> str:
     """Validates and returns a name from a descriptor.
 
-    Names are printed without escaping, so each must be a single token.
+    Names are printed without escaping, so each name must be a single token.
     """
     if not _NAME.fullmatch(name := _text(name)):
         raise InvalidSchemaError(f"The descriptor has {shown(name)} in the place of a name.")

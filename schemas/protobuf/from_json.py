@@ -1,8 +1,8 @@
-"""Fills a message from Protobuf's JSON mapping.
+"""Sets the fields of a Protobuf message from JSON, following Protobuf's JSON mapping.
 
-The `protobuf` library's `json_format` is not used. It rounds integers by reading them as floats, silently skips
+The `protobuf` library's `json_format` is not used, because it rounds integers by reading them as floats, silently skips
 characters that are not Base64, and omits the field's path from its errors. This module rejects input that it cannot
-convert exactly, and names the field.
+convert exactly, and names the field in the error.
 """
 
 from __future__ import annotations
@@ -163,7 +163,10 @@ class JsonParser:
 
 
 def find_field(descriptor: Any, name: Any) -> Any:
-    """Returns the field with this name or JSON name, or the extension with this name in brackets; else None."""
+    """Returns a message's field by its name or JSON name, or None if there is no such field.
+
+    A name in brackets, such as `[pkg.ext]`, selects an extension.
+    """
     if not isinstance(name, str) or not name.isprintable():
         return None
     if name.startswith("[") and name.endswith("]"):
@@ -214,8 +217,8 @@ def _string(value: Any) -> str:
 def _bytes(value: Any) -> bytes:
     """Decodes the Base64 value of a bytes field.
 
-    It accepts the URL alphabet and missing padding, as the JSON mapping does, and line breaks, which the `base64`
-    command inserts.
+    The URL-safe alphabet and missing padding are accepted, as in Protobuf's JSON mapping. Line breaks are accepted too,
+    because the `base64` command inserts them.
     """
     try:
         text = _string(value).replace("\r", "").replace("\n", "").rstrip("=")

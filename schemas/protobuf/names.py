@@ -1,6 +1,4 @@
-"""Resolves Protobuf names: the types and extensions that files declare, and the search for a name through nested
-scopes.
-"""
+"""Collects the types and extensions that .proto files declare, and resolves names through nested scopes."""
 
 from __future__ import annotations
 
@@ -26,7 +24,7 @@ class Declaration:
 
 
 class Unit:
-    """A parsed .proto file with the names that it declares. `link` resolves the types that it uses."""
+    """A parsed .proto file with the names that it declares. `link` resolves the type names that the file uses."""
 
     def __init__(self, file: File, stored: bool) -> None:
         self.file = file
@@ -58,7 +56,8 @@ class Unit:
     def needed(self) -> list[str]:
         """Returns the paths of the .proto files that this file depends on.
 
-        These are its imports, plus any file that declares a type which this file uses without an import.
+        The list has the imported files. If this file uses a type without importing it, the file that declares the type
+        is listed too.
         """
         paths = [self._visible.path_of(each) for each in self.used.values() if each.unit is not self and self._visible]
         return list(dict.fromkeys([*self.imports(), *paths]))
@@ -67,8 +66,9 @@ class Unit:
         return list(dict.fromkeys([*self.file.imports, *self.file.public_imports]))
 
     def _uses(self) -> Iterator[tuple[str, str, Callable[[], str]]]:
-        """Yields each use of a type in the file: the scope, the type's name, and a function that describes the use for
-        an error message.
+        """Yields (scope, type name, describe) for each place where the .proto file uses a type.
+
+        `describe` is a function that returns a description of the place, for an error message.
         """
         package = self.file.package
         scopes: list[tuple[str, Scope]] = [(package, self.file)]
@@ -121,7 +121,8 @@ class Unit:
 class VisibleNames:
     """The types and extensions that a .proto file can refer to.
 
-    As in Confluent's registry, they come from all of the schema's references, not only from the file's own imports.
+    As in Confluent's registry, these names come from all of the schema's references, not only from the file's own
+    imports.
     """
 
     def __init__(self, own: Unit, references: Mapping[str, Unit], known: Callable[[str], Mapping[str, Unit]]) -> None:

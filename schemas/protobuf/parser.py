@@ -82,7 +82,7 @@ class _Parser:
     def _body(self, options: list[Option] | None = None) -> Iterator[None]:
         """Parses a block in braces, and yields before each statement that the caller must parse.
 
-        It skips empty statements, and collects options into `options` if that is given.
+        It skips empty statements, and collects options into the list `options`, if one is given.
         """
         tokens = self._tokens
         tokens.expect("{")

@@ -1,5 +1,6 @@
-"""Prints a .proto file exactly as Confluent's registry does, including whitespace, because registries that share a
-topic compare schemas as text.
+"""Prints a .proto file exactly as Confluent's registry does, including whitespace.
+
+The output must be identical, because registries that share a topic compare schemas as text.
 """
 
 from __future__ import annotations

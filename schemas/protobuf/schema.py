@@ -41,9 +41,10 @@ class ProtobufSchema(Schema):
         self.field_names = tuple(field.name for each in file.messages for field, _ in each.all_fields())
 
     def _with_messages(self) -> Unit:
-        """Returns the .proto file that defines the messages of this schema's values. This is normally the schema's own
-        file. But a file may declare no types and merely re-export one other file with `import public`. The result is
-        then that other file.
+        """Returns the .proto file that defines the messages of this schema's values.
+
+        This is normally the schema's own file. But a file may declare no types and merely re-export one other file with
+        `import public`. The result is then the re-exported file.
         """
         file = self._unit.file
         if file.messages or file.enums or len(file.public_imports) != 1:
@@ -53,7 +54,8 @@ class ProtobufSchema(Schema):
     def find_conflict(self) -> str | None:
         """Returns the name of a file or type that the schema and its references define in different ways, or None.
 
-        Well-known files may differ, because clients use their own copies.
+        Differences in well-known files, such as Google's timestamp.proto, are ignored, because clients use their own
+        copies of those files.
         """
         if path := find_conflicting_file(each for each in self._every_reference() if not well_known.is_known(each[0])):
             return path

@@ -20,7 +20,10 @@ _WHITESPACE = str.maketrans("", "", "\t\r\n")
 
 
 def decode_fields(data: bytes) -> dict[str, Any]:
-    """Returns the fields by number. A field that occurs more than once is a list. Raises InvalidValueError."""
+    """Decodes a Protobuf message without a schema, and returns its field values by field number.
+
+    The values of a field that occurs more than once are collected in a list. Raises InvalidValueError.
+    """
     with translate_limit_errors(InvalidValueError):
         return _Reader(memoryview(data), value_budget()).message(1)
 

@@ -142,8 +142,9 @@ def _numbers(ranges: Ranges, most: int) -> list[tuple[int, int]]:
 
 
 def _default(type_: str, text: str) -> str:
-    """Converts a field's default from .proto text to a descriptor's form: numbers in decimal, and bytes
-    with C escapes.
+    """Converts a field's default value from .proto text to the form that a descriptor uses.
+
+    In that form, numbers are decimal, and bytes have C escapes.
     """
     if type_ == "bytes":
         return re.sub(r"[^ !#-&(-\[\]-~]", lambda found: f"\\{ord(found[0]) & 0xFF:03o}", text)

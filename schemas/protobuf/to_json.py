@@ -24,7 +24,7 @@ class JsonPrinter:
     def message(self, message: Any) -> Any:
         """Returns a Protobuf message as a JSON value, and may clear the message's fields in the process.
 
-        Raises MismatchError if it has no JSON form.
+        Raises MismatchError if the message has no JSON form.
         """
         name = message.DESCRIPTOR.full_name
         if name not in descriptors.WITH_OWN_JSON:
@@ -44,7 +44,7 @@ class JsonPrinter:
         return kind and self._field(message.DESCRIPTOR.fields_by_name[kind], getattr(message, kind))
 
     def default(self, field: Any) -> Any:
-        """Returns the JSON value of an unset field that has no presence tracking."""
+        """Returns the JSON value for an unset field without presence tracking, such as 0 for a plain proto3 int32."""
         return self._field(field, () if is_repeated(field) else field.default_value)
 
     def _fields(self, message: Any) -> dict[str, Any]:

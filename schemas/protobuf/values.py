@@ -1,5 +1,6 @@
-"""Converts Protobuf values between JSON and Confluent's wire format: the message indexes, followed by the message's
-bytes.
+"""Converts Protobuf values between JSON and Confluent's wire format.
+
+That format has the *message indexes*, which identify a message type in the .proto file, and then the message's bytes.
 """
 
 from __future__ import annotations
@@ -28,7 +29,8 @@ _CAUSE_CHARACTERS = 300
 class Codec:
     """Encodes and decodes the values of one Protobuf schema.
 
-    Each codec has its own descriptor pool, because the versions of a schema declare the same names.
+    Each codec has its own descriptor pool, because different versions of a schema declare the same names, which would
+    clash in one pool.
     """
 
     def __init__(self, unit: Unit, references: Mapping[str, Unit], messages_of: Unit) -> None:
@@ -58,7 +60,9 @@ class Codec:
         return message_type(self._new(self._names[self._find(name)]).DESCRIPTOR)
 
     def encode(self, value: Any, name: str | None) -> bytes:
-        """Encodes a JSON value as the message called `name` (by default the first), preceded by its message indexes.
+        """Encodes a JSON value as a Protobuf message, preceded by its message indexes.
+
+        `name` selects the message type. The default is the first type in the .proto file.
 
         An `@type` key in the value overrides `name`.
         """
@@ -89,8 +93,9 @@ class Codec:
     def decode(self, data: bytes, json_names: bool) -> Any:
         """Decodes message indexes and a message to a JSON value.
 
-        `encode` assumes by default that a value is of the first message type in the .proto file. If the value is of
-        another type but has only fields that the first type has too, it gets an `@type` key with its real type.
+        `encode` assumes by default that a value is of the first message type in the .proto file. A value of another
+        type could be mistaken for that type if the first type has all of the value's fields. Such a value gets an
+        `@type` key that names its real type.
         """
         try:
             indexes, start = _read_indexes(data)
@@ -131,7 +136,7 @@ def _invalid(name: str, error: Exception) -> InvalidValueError:
 def _index_bytes(indexes: tuple[int, ...]) -> bytes:
     """Encodes message indexes as zigzag varints, preceded by their count.
 
-    The first message is encoded as a single 0.
+    As a special case, the index of the first message type in the file is encoded as a single 0.
     """
     out = bytearray()
     for number in (0,) if indexes == (0,) else (len(indexes), *indexes):
@@ -155,8 +160,9 @@ def _read_indexes(data: bytes) -> tuple[tuple[int, ...], int]:
 
 
 def _cause(error: Exception) -> str:
-    """Returns the `protobuf` library's error text, shortened and without control characters, since it may quote any
-    part of the value.
+    """Returns the text of an error from the `protobuf` library, shortened and without control characters.
+
+    The original text may quote any part of the record's value.
     """
     text = str(error).partition("\n")[0].removeprefix("Couldn't build proto file into descriptor pool: ")
     return "".join(each if each.isprintable() else "?" for each in text[:_CAUSE_CHARACTERS]).rstrip(". ")

@@ -1,4 +1,7 @@
-"""The files that a schema may import without a reference: those of Protobuf, Google's common types, and Confluent's."""
+"""The .proto files that a schema may import without registering them as references.
+
+These are Protobuf's own files, Google's common types, and Confluent's files.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +39,7 @@ _CONFLUENT = {
 
 
 def known(name: str) -> Mapping[str, Unit]:
-    """Returns the well-known files, by path, that could declare the fully qualified `name`."""
+    """Returns the built-in .proto files that could declare the fully qualified type `name`, keyed by their paths."""
     if not name.startswith(("google.", "confluent.")):
         return {}
     package = next((each for each in (*_MODULES, "confluent.") if name.startswith(each)), None)

@@ -1,4 +1,4 @@
-"""Checks the size of an encoded message before the library decodes it.
+"""Checks the size of an encoded message before the `protobuf` library decodes it.
 
 The `protobuf` library allocates memory for all fields of each nested message, even an empty one. An empty message takes
 only two bytes on the wire. So if a message type has many fields, a small value can make the library allocate gigabytes.
@@ -23,7 +23,7 @@ _VARINT, _FIXED64, _SIZED, _GROUP_START, _GROUP_END, _FIXED32 = range(6)
 class PartCounter:
     """Counts the parts (messages, fields and elements) of one value against a limit.
 
-    A message counts with all its declared fields, because its JSON includes their defaults.
+    All declared fields of a message are counted, even unset ones, because the message's JSON includes their defaults.
     """
 
     def __init__(self, limit: int, subject: str) -> None:

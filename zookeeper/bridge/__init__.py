@@ -7,10 +7,11 @@
 
 Start with `bridge.py`. A bridge keeps all its state in the cluster or in ZooKeeper, so it can stop at any moment, and
 another bridge can continue. Under the znode `SEEN`, the bridge keeps a copy of the data that it has processed. If a
-znode differs from its copy, a tool has changed it. If it differs only from the cluster, it is stale.
+znode differs from its copy, a tool has changed the znode. If the znode matches its copy but not the cluster, the znode
+is stale.
 
-If the cluster and a tool change the same thing, the cluster wins. The exception is a setting that a tool has changed,
-which overrides the cluster's value. The bridge never writes to a ZooKeeper path that holds an Apache Kafka cluster's
+If the cluster and a tool change the same thing, the cluster normally wins. For settings it is the reverse: the tool's
+value overrides the cluster's. The bridge never writes to a ZooKeeper path that holds an Apache Kafka cluster's
 metadata, so that a migrated cluster can still be rolled back.
 
 Topic settings are read at 200 topics per second. The bridge's start time and memory grow with the number of partitions.

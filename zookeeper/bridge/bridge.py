@@ -1,7 +1,7 @@
 """The bridge's main loop: it polls the cluster and ZooKeeper, and synchronizes them.
 
-The cluster is polled every second, less often if that is slow, and at once after a change in ZooKeeper. Only changes
-since the last successful poll are compared.
+The cluster is polled every second, or less often if polling is slow. A change in ZooKeeper triggers a poll at once. The
+bridge compares only the topics and settings that have changed since the last successful poll.
 """
 
 from __future__ import annotations
@@ -69,7 +69,8 @@ class Bridge:
     ) -> None:
         """Creates a bridge between a ZooKeeper session and a cluster.
 
-        `protocol` is the security protocol of `client`. `wake` must be set when ZooKeeper changes.
+        `protocol` is the security protocol of `client`. The caller must set the event `wake` whenever a watched znode
+        changes.
         """
         self._session = session
         self._client = client
@@ -81,15 +82,15 @@ class Bridge:
         self._reader = ClusterReader(client)
         self._cluster_id: str | None = None
         self._last: Snapshot | None = None
-        """The cluster as last mirrored; None if everything must be compared."""
+        """The cluster's state when it was last mirrored into ZooKeeper. If None, the next poll compares all znodes."""
         self._last_line = ""
         self._seen_s = clock()
         self._took_s = 0.0
 
     def run(self, stop: Event) -> None:
-        """Runs the bridge until `stop` is set; set `wake` too, to interrupt its wait.
+        """Runs the bridge until `stop` is set. To stop it at once, also set the constructor's `wake` event.
 
-        Raises BridgeError if no bridge can run on this ZooKeeper.
+        Raises BridgeError if this ZooKeeper path is unusable for a bridge, for example because Apache Kafka owns it.
         """
         while True:
             self._wake.clear()
@@ -98,7 +99,10 @@ class Bridge:
             self._wake.wait(self.step())
 
     def step(self) -> float:
-        """Runs one iteration, and returns the seconds to wait for changes. Raises BridgeError."""
+        """Runs one iteration of the bridge's loop, and returns how many seconds to wait until the next.
+
+        Raises BridgeError.
+        """
         try:
             if self.sync():
                 return max(PAUSE_S, self._took_s * SHARE_OF_TIME)
@@ -117,8 +121,8 @@ class Bridge:
     def sync(self) -> bool:
         """Synchronizes ZooKeeper and the cluster once.
 
-        Returns True if there was nothing to send to the cluster. Returns False if tools had made requests through
-        ZooKeeper, in which case the next poll should follow soon.
+        Returns True if there was nothing to send to the cluster. Returns False if old Kafka tools had made requests
+        through ZooKeeper, in which case the next poll should follow soon.
         """
         if self._cluster_id is None:
             self._cluster_id = self._client.retry(self._client.view).cluster_id or ""
@@ -149,7 +153,7 @@ class Bridge:
         return not requests
 
     def _mirror(self, cluster: Snapshot, last: Snapshot | None, changed: ChangedZnodes) -> Sequence[AdminRequest]:
-        """Mirrors the cluster into ZooKeeper, and returns the tools' requests."""
+        """Updates the znodes to match the cluster. Returns the requests that old tools have made through ZooKeeper."""
         tree = self._watcher.tree
         if last is None:  # The changes that a failed poll saw are not reported again.
             topics = self._watcher.topics() | {*cluster.topics}
@@ -169,9 +173,9 @@ class Bridge:
         return [admin_request for plan in plans for admin_request in plan.requests]
 
     def _execute(self, admin_request: AdminRequest) -> bool:
-        """Sends a tool's request to the cluster, and records the outcome in ZooKeeper.
+        """Sends an old tool's admin request to the cluster, and records the outcome in ZooKeeper.
 
-        Returns True if it was executed or rejected, and False if it must be retried.
+        Returns True if the cluster executed or rejected the request, and False if the request must be retried.
         """
         what = describe_request(admin_request.request)
         try:
@@ -199,9 +203,7 @@ class Bridge:
         return True
 
     def _without_cluster(self) -> None:
-        """Removes the brokers' znodes once the cluster has been unreachable for as long as a ZooKeeper
-        session timeout.
-        """
+        """Removes the brokers' znodes if the cluster has been unreachable for one ZooKeeper session timeout."""
         if self._clock() - self._seen_s < SESSION_S or not self._session.is_active or self._cluster_id is None:
             return
         nobody = Snapshot(self._cluster_id, {}, None, {})
@@ -229,7 +231,7 @@ def _different(now: Mapping[T, object], before: Mapping[T, object]) -> set[T]:
 
 
 class InvalidRequestError(ClientError):
-    """Raised when a tool's request is invalid, so that no cluster could execute it. The message says why."""
+    """Raised when an old tool's admin request is so invalid that no cluster could execute it. The message says why."""
 
 
 def execute(request: Operation, client: Client) -> list[str]:

@@ -6,9 +6,9 @@
     /controller         {"version":1,"brokerid":1,"timestamp":"..."}
     /controller_epoch   how many bridges have worked here so far
 
-The znodes of brokers and controller are ephemeral, as Kafka's were, so no tool trusts a list that is no longer
-maintained. The controller is the quorum leader if that is also a broker, and otherwise a live broker, which is kept as
-long as possible.
+The znodes of brokers and controller are ephemeral, as Kafka's were, so they disappear when the bridge stops, and no
+tool reads an outdated list. /controller names the quorum leader if that node is also a broker. Otherwise /controller
+names a live broker, and keeps naming the same broker for as long as possible.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ FOLDERS: Final = (
 def why_not_here(cluster_id: str, tree: Tree, session: int) -> str | None:
     """Returns why the bridge must not write to this ZooKeeper, or None if it may.
 
-    `tree` must contain the cluster id, broker, controller, topic and bridge znodes that exist.
+    `tree` must contain all existing znodes for the cluster id, the brokers, the controller, the topics and the bridge.
     """
     found = content(node.data).get("id") if (node := tree.get(CLUSTER_ID)) else None
     if found is not None and found != cluster_id:
@@ -76,7 +76,7 @@ def _is_foreign(tree: Tree, path: str, session: int) -> bool:
 def plan_brokers(cluster: Snapshot, tree: Tree, protocol: str, now_ms: int) -> Iterator[Change]:
     """Yields the changes that bring the znodes of the cluster id, the brokers and the controller up to date.
 
-    `protocol` is the bridge's security protocol; tools get the same broker addresses as the bridge.
+    `protocol` is the bridge's security protocol; the znodes list the same broker addresses that the bridge itself uses.
     """
     yield from write_if_changed(tree, CLUSTER_ID, write_object({"version": "1", "id": cluster.cluster_id}))
     for name in [*tree.children(BROKERS)]:
@@ -94,8 +94,8 @@ def plan_brokers(cluster: Snapshot, tree: Tree, protocol: str, now_ms: int) -> I
 def _controller(cluster: Snapshot, tree: Tree) -> int | None:
     """Returns the id of the broker to publish in /controller, or None if there is no broker.
 
-    This is the quorum leader, if that is also a broker. Otherwise it is the broker that is already published, or else
-    the one with the lowest id.
+    This is the quorum leader, if the leader is also a broker. Otherwise the broker that /controller already names is
+    kept if possible. Failing that, the broker with the lowest id is chosen.
     """
     if cluster.controller in cluster.brokers:
         return cluster.controller
@@ -119,8 +119,9 @@ def _registration(broker: Node, protocol: str) -> dict[str, Any]:
 
 
 def _write_with_timestamp(tree: Tree, path: str, value: dict[str, Any], now_ms: int) -> Iterator[Change]:
-    """Yields a write of `value` and the current timestamp to an ephemeral znode, unless the znode differs only in its
-    timestamp.
+    """Yields a change that writes `value` with the current timestamp to an ephemeral znode.
+
+    Yields nothing if the znode already has this value, whatever its timestamp.
     """
     node = tree.get(path)
     if node is None or {**content(node.data), "timestamp": None} != {**value, "timestamp": None}:

@@ -1,7 +1,7 @@
 """Reads a snapshot of the cluster from its brokers.
 
 DescribeConfigs responses are large, because they contain all settings of a topic or broker. So each poll reads settings
-only for the topics and brokers that are new or were just altered, and for some of the others in rotation.
+only for the topics and brokers that are new or were just altered, and for a few more that take turns from poll to poll.
 """
 
 from __future__ import annotations
@@ -27,9 +27,9 @@ TOPICS_PER_POLL: Final = 200
 """The number of topics whose settings one poll refreshes."""
 TOPICS_A_REQUEST: Final = 500
 POLLS_AFTER_CHANGE: Final = 3
-"""The number of polls that read a resource's settings again after a change.
+"""How many polls reread the settings of a topic or broker after the settings were changed.
 
-One is not enough, because the broker that responds may not have the change yet.
+One poll is not enough, because the broker that responds may not have the change yet.
 """
 OF_TOPIC: Final = 1
 OF_BROKER: Final = 2
@@ -48,7 +48,7 @@ class ClusterReader:
         self._brokers_turn: list[str] = []
 
     def altered(self, path: str) -> None:
-        """Marks this znode's settings as stale, so that the next polls reread them."""
+        """Marks the cached settings for the config znode `path` as stale, so that the next polls reread them."""
         self._configs.pop(path, None)
         self._altered[path] = POLLS_AFTER_CHANGE
 
@@ -92,9 +92,9 @@ class ClusterReader:
             self._read(TOPIC, names[start : start + TOPICS_A_REQUEST], TOPIC_CONFIGS, OF_TOPIC)
 
     def _read_brokers(self, names: Sequence[str], altered: Iterable[str]) -> None:
-        """Reads the settings of new or altered brokers, and of one more in rotation.
+        """Reads the settings of new or altered brokers, and of one other broker, a different one in each poll.
 
-        Each needs its own request, because only a broker itself can report its settings.
+        Each broker needs its own request, because only a broker itself can report its settings.
         """
         if not self._brokers_turn:
             self._brokers_turn = [*names]

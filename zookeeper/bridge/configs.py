@@ -5,8 +5,9 @@
     /config/ips/ADDRESS, with <default> for the defaults
 
 A tool reads such a znode, changes a setting, and writes the whole znode back. To find out which settings the tool has
-changed, the bridge compares the znode with its own copy under SEEN. It sends those settings to the cluster, where they
-override the current values. For all other settings, the cluster's values are written to the znode.
+changed, the bridge compares the znode with the copy that it keeps under the znode SEEN. The bridge sends the changed
+settings to the cluster, where they override the current values. For all other settings, the cluster's values are
+written to the znode.
 """
 
 from __future__ import annotations
@@ -42,8 +43,9 @@ QUOTA_TYPES: Final = frozenset(_KINDS)
 
 
 def seen_path(path: str) -> str:
-    """Returns the path of the bridge's copy of the znode at `path`. The copy has the data that the bridge last
-    processed.
+    """Returns the path at which the bridge keeps its copy of the znode `path`.
+
+    The copy has the data that the bridge last processed, so that later edits by a tool can be detected.
     """
     return f"{SEEN}/{quote(path[1:], safe='')}"
 
@@ -57,7 +59,7 @@ def read_config(tree: Tree, path: str) -> dict[str, str]:
 
 
 def plan_configs(paths: Iterable[str], cluster: Snapshot, tree: Tree) -> Plan:
-    """Plans the synchronization of settings and quotas.
+    """Plans how to synchronize settings and quotas between the cluster and ZooKeeper.
 
     `paths` are the config znodes that may have changed, in ZooKeeper or in the cluster.
     """
@@ -93,8 +95,8 @@ def _pending_changes(path: str, there: Config, noted: Config, known: Config | No
     """Returns the request that applies a tool's edits of a config znode to the cluster, or None if none is needed.
 
     The edits are the differences between the znode's content (`there`) and the bridge's last copy of it (`noted`).
-    Edits that the cluster already has are left out. `known` has the cluster's settings, or is None if they have not
-    been read.
+    Edits that the cluster already has are left out. `known` has the cluster's settings, or is None if the bridge has
+    not read those settings yet.
     """
     changes = {key: value for key, value in there.items() if noted.get(key) != value}
     deletions = [key for key in noted if key not in there]
@@ -121,8 +123,8 @@ def _update_copy(tree: Tree, path: str, config: Config) -> list[Change]:
 def noted_path(data: bytes) -> str | None:
     """Returns the path that a notification in /config/changes refers to; None if it is invalid.
 
-    Kafka's tools write {"version":2,"entity_path":"topics/a"}, older ones {"version":1,"entity_type":"topics",
-    "entity_name":"a"}, and CMAK the name of a topic.
+    Kafka's tools write {"version":2,"entity_path":"topics/a"}, and older versions write
+    {"version":1,"entity_type":"topics","entity_name":"a"}. CMAK writes only the name of a topic.
     """
     try:
         note = json.loads(data)

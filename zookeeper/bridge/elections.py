@@ -4,8 +4,8 @@
     /admin/preferred_replica_election     {"version":1,"partitions":[{"topic":"a","partition":0}]}
 
 A partition stays in /admin/reassign_partitions until its reassignment is completed or cancelled. The znode is deleted
-when no partition is left, which tells the tool that the work is done. The bridge keeps a copy of the reassignments that
-it has submitted, so that it does not submit a cancelled one again.
+when no partition is left, which tells the tool that the work is done. The bridge remembers which reassignments it has
+submitted to the cluster, so that it does not submit a cancelled one again.
 """
 
 from __future__ import annotations

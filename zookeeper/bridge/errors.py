@@ -12,8 +12,8 @@ class BridgeError(Exception):
 
 
 class DisconnectedError(Exception):
-    """ZooKeeper does not respond, or has expired the session. The bridge resumes when it is back."""
+    """Raised if ZooKeeper does not respond or has expired the session. The bridge resumes once it can reconnect."""
 
 
 class VersionConflictError(Exception):
-    """A znode changed after it was read, so the whole transaction was rejected."""
+    """Raised if ZooKeeper rejected a whole transaction, because a znode had changed since the bridge read it."""

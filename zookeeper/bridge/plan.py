@@ -1,8 +1,8 @@
 """The result of planning one bridge iteration: the znodes to change, and the admin requests to send to the cluster on
 behalf of old tools.
 
-`topics.py`, `configs.py`, `elections.py` and `brokers.py` compute it as pure functions of the cluster and the znodes.
-They also decide which side wins if both have changed.
+`topics.py`, `configs.py`, `elections.py` and `brokers.py` compute this plan as pure functions of the cluster's state
+and the znodes. They also decide whether the cluster or ZooKeeper wins if both have changed.
 """
 
 from __future__ import annotations
@@ -35,13 +35,13 @@ class Snapshot(NamedTuple):
     Resources whose settings have not been read are absent.
     """
     knows_quotas: bool = False
-    """Whether `configs` includes all quotas."""
+    """Whether the quotas have been read from the cluster, so that `configs` includes all of them."""
 
 
 class CreateTopic(NamedTuple):
     name: str
     assignment: Sequence[Sequence[int]]
-    """The replicas of each partition; empty if the znode is invalid."""
+    """The replicas of each partition of the new topic. Empty if the tool wrote an invalid topic znode."""
     config: Config
 
 
@@ -79,8 +79,8 @@ Operation = CreateTopic | AddPartitions | DeleteTopic | Reassign | Elect | Alter
 class AdminRequest(NamedTuple):
     """A request that an old tool has made through ZooKeeper, and that the bridge must send to the cluster.
 
-    Afterwards the bridge tells the tool the outcome by changing znodes: with `if_done` on success, and with
-    `if_refused` on rejection.
+    Afterwards the bridge tells the tool the outcome by changing znodes: it applies the changes in `if_done` on success,
+    and those in `if_refused` on rejection.
     """
 
     request: Operation

@@ -1,8 +1,8 @@
-"""The bridge's ZooKeeper session: elects one active bridge, and fences the writes of earlier ones.
+"""The bridge's ZooKeeper session: elects one active bridge, and fences the writes of previously active bridges.
 
-The bridge that creates ACTIVE runs; the others wait until that ephemeral znode disappears. The active bridge increments
-/controller_epoch and makes every write conditional on it, so late writes of a predecessor fail. Kafka's controllers did
-the same.
+The bridge that creates the ephemeral znode ACTIVE becomes active. Other bridges wait until that znode disappears. The
+active bridge increments /controller_epoch and makes every write conditional on that znode's version, so late writes of
+a predecessor fail. Kafka's controllers did the same.
 """
 
 from __future__ import annotations
@@ -51,9 +51,9 @@ class Session:
         self._epoch_version = 0
         self.epoch = 0
         self.has_watches = False
-        """Whether the bridge's watches are intact, so that no change in ZooKeeper has been missed.
+        """Whether the bridge's ZooKeeper watches are intact, so that no change has been missed.
 
-        A lost connection resets it.
+        A lost connection sets this to False.
         """
         client.add_listener(self._state_changed)
 
@@ -109,8 +109,8 @@ class Session:
     def _read_ownership(self) -> Tree:
         """Reads the znodes that show whether a bridge or Apache Kafka owns this ZooKeeper path.
 
-        The bridge's marker znode is read last. If it does not exist at that point, no bridge can have written the
-        znodes that were read before it.
+        A bridge writes its marker znode before any other znode, so the marker is read last here. If the marker does not
+        exist even then, the znodes that were read earlier cannot have come from a bridge.
         """
         ids = [f"{BROKERS}/{name}" for name in self._names(BROKERS)]
         topics = {topic_path(name): Node() for name in self._names(TOPICS)}
@@ -155,7 +155,10 @@ class Session:
             yield path, Node(data or b"", stat.version, stat.ephemeralOwner or 0)
 
     def names(self, paths: Iterable[str], *, watch: bool = False) -> Iterator[tuple[str, list[str]]]:
-        """Yields the child names of each existing znode. With `watch`, the bridge wakes when they change."""
+        """Yields (path, child names) for each znode that exists.
+
+        With `watch`, a change of the children wakes the bridge.
+        """
         told = self._children_changed if watch else None
         yield from self._ask(paths, lambda path: self._client.get_children_async(path, watch=told))
 
@@ -173,9 +176,10 @@ class Session:
     # ---- writing
 
     def apply(self, changes: Sequence[Change], tree: Tree) -> None:
-        """Applies changes in order, in several transactions, and updates `tree`.
+        """Writes `changes` to ZooKeeper in order, and updates the in-memory `tree` to match.
 
-        Raises VersionConflictError if a znode has changed. Later transactions may still have been applied.
+        Raises VersionConflictError if someone else has changed one of the znodes. The changes are sent in several
+        pipelined transactions, so the transactions after the failed one may still have been applied.
         """
         under_way: deque[tuple[list[Change], Any]] = deque()
         parts = portions(changes)
@@ -242,7 +246,7 @@ def _describe_refusals(part: Sequence[Change], results: Sequence[object]) -> Ite
 
 
 class _translate_errors:
-    """Translates kazoo's exceptions into the bridge's."""
+    """Translates kazoo's exceptions into the bridge's own exceptions."""
 
     def __enter__(self) -> None:
         return None

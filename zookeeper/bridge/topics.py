@@ -7,11 +7,11 @@
 
 If a znode differs from the cluster, the znode is normally overwritten. But these differences are requests from a tool:
 
-- A topic that the cluster does not have, without an id and without states: it is to be created.
-- More partitions than the cluster has, of the same topic: they are to be added.
-- A mark for deletion, of the same topic.
+- A znode without a topic id or partition states, for a topic that the cluster lacks: create the topic.
+- A znode that lists more partitions than the topic has in the cluster: add the partitions.
+- A znode for the topic under /admin/delete_topics: delete the topic.
 
-Topics are compared by id, so a request for one topic is never applied to a later one with the same name.
+Topics are compared by id, so a request for one topic is never applied to a later topic with the same name.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ NO_LEADER: Final = -1
 
 
 def plan_topics(names: Iterable[str], cluster: Snapshot, tree: Tree, epoch: int) -> Plan:
-    """Plans the synchronization of topics.
+    """Plans how to synchronize topics between the cluster and ZooKeeper.
 
     `names` are the topics that may have changed, in ZooKeeper or in the cluster, and `epoch` is the bridge's controller
     epoch.

@@ -16,15 +16,15 @@ BRIDGE: Final = "/barnabas/bridge"
 ACTIVE: Final = f"{BRIDGE}/active"
 """The ephemeral znode of the active bridge."""
 SEEN: Final = f"{BRIDGE}/seen"
-"""The znode under which the bridge keeps copies of the znodes that it has processed."""
+"""The znode under which the bridge keeps copies of the znodes that it has processed, to detect later edits by tools."""
 
 
 class Node(NamedTuple):
     data: bytes = b""
     version: int = 0
-    """The data version."""
+    """The znode's data version, which ZooKeeper increments at each write."""
     owner: int = 0
-    """The owning session of an ephemeral znode; 0 for a persistent one."""
+    """The id of the ZooKeeper session that owns an ephemeral znode; 0 for a persistent znode."""
 
 
 class Tree:
@@ -59,7 +59,10 @@ class Tree:
             del self._children[parent][name]
 
     def take(self, change: Change, owner: int) -> None:
-        """Applies a change that was made in ZooKeeper to this in-memory copy. `owner` is the session that made it."""
+        """Updates this in-memory copy after `change` was made in ZooKeeper.
+
+        `owner` is the session that made the change.
+        """
         if change.data is None:
             self.remove(change.path)
         elif change.version is None:
@@ -78,7 +81,7 @@ def ancestors(path: str) -> Iterator[str]:
 
 
 def write_if_changed(tree: Tree, path: str, data: bytes, *, is_ephemeral: bool = False) -> Iterator[Change]:
-    """Yields the change that creates or updates a znode with this data, unless the znode already has it."""
+    """Yields the change that creates or updates a znode with `data`, unless the znode already has that data."""
     node = tree.get(path)
     if node is None:
         yield Change(path, data, None, is_ephemeral)
@@ -93,7 +96,10 @@ def create_if_missing(tree: Tree, path: str) -> Iterator[Change]:
 
 
 def remove_recursively(tree: Tree, path: str) -> Iterator[Change]:
-    """Yields the deletions of a znode, if it exists, children first."""
+    """Yields the changes that delete a znode and its subtree, children first.
+
+    Yields nothing if the znode is missing.
+    """
     for name in tree.children(path):
         yield from remove_recursively(tree, f"{path}/{name}")
     node = tree.get(path)

@@ -1,8 +1,8 @@
 """Keeps the bridge's copy of its znodes up to date.
 
-All znodes are read at the start, and again after a lost connection. Every other poll needs only a few requests, for
-lists of children and for znodes whose watches have fired. Config znodes are read when /config/changes announces a
-change, as ZooKeeper-mode brokers did.
+All znodes are read at the start, and again after a lost connection. Apart from that, a poll needs only a few requests:
+it lists children, and reads the znodes whose watches have fired. Config znodes are read when /config/changes announces
+a change, as ZooKeeper-mode brokers did.
 """
 
 from __future__ import annotations
@@ -32,9 +32,9 @@ class ChangedZnodes(NamedTuple):
     topics: set[str]
     configs: set[str]
     notes: list[Change]
-    """The deletions of the notification znodes under /config/changes that this poll has read.
+    """The changes that delete the notification znodes under /config/changes that a poll has read.
 
-    Apply them only after processing the notifications.
+    Apply these changes only after processing the notifications.
     """
 
 
@@ -46,7 +46,7 @@ class ZnodeWatcher:
         self.tree = Tree()
 
     def poll(self) -> ChangedZnodes:
-        """Reads the changed znodes into the tree, and returns the topics and settings that may have changed.
+        """Reads the changed znodes into `self.tree`, and returns the topics and settings that may have changed.
 
         Raises DisconnectedError.
         """
@@ -77,11 +77,11 @@ class ZnodeWatcher:
         return ChangedZnodes(self.topics(), self.configs(), notes)
 
     def topics(self) -> set[str]:
-        """Returns the names of all topics in the tree."""
+        """Returns the names of all topics in the in-memory copy of the znodes."""
         return {*self.tree.children(TOPICS), *self.tree.children(DELETED_TOPICS)}
 
     def configs(self) -> set[str]:
-        """Returns the paths of all znodes in the tree that may hold settings or quotas."""
+        """Returns the paths of all znodes in the in-memory `tree` that may hold settings or quotas."""
         found = {f"{folder}/{name}" for folder in CONFIG_FOLDERS for name in self.tree.children(folder)}
         return found | {
             f"{USERS}/{user}/clients/{name}"
@@ -141,7 +141,7 @@ class ZnodeWatcher:
             self.tree.put(path, node)
 
     def _read_anew(self, paths: Iterable[str]) -> None:
-        """Reads znodes into the tree again, and removes those that no longer exist."""
+        """Reads znodes from ZooKeeper into the in-memory `tree` again, and drops the ones that no longer exist."""
         paths = [*paths]
         found = dict(self._session.get(paths))
         for path in paths:

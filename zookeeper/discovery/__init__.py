@@ -1,4 +1,4 @@
-"""Nodes with `zookeeper.connect` and without `process.roles` discover each other in that ZooKeeper.
+"""Nodes with `zookeeper.connect` and without `process.roles` discover each other through ZooKeeper.
 
 The result is an ordinary KRaft cluster. ZooKeeper holds only two things. The *roster* is a znode with the cluster's id
 and its nodes' addresses; every node also has a copy on disk. A *presence* is an ephemeral znode that announces one
@@ -13,8 +13,8 @@ running process. Start with `serving.py`.
 
 Three rules prevent a split cluster:
 
-- An empty disk joins a cluster only after a running leader has acknowledged this very process.
-- An empty disk founds a cluster only by a conditional write of the roster, and only if no node with data has appeared
-  for a while. The new cluster has a new id, so Raft rejects all nodes of an earlier one.
-- A disk with data never changes its cluster, and nothing here deletes data.
+- A node with an empty disk joins a cluster only after a running leader has acknowledged the node's current process.
+- A node with an empty disk founds a cluster only by a conditional write of the roster, and only if no node with data
+  has appeared for a while. The new cluster has a new id, so Raft rejects all nodes of an earlier cluster.
+- A node with data never switches to another cluster, and nothing here deletes data.
 """

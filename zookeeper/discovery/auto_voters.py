@@ -1,4 +1,7 @@
-"""The quorum leader adds and removes voters, as `raft/voter_selection.py` decides. This needs no ZooKeeper."""
+"""Lets the quorum leader add and remove voters automatically. This works even while ZooKeeper is down.
+
+`raft/voter_selection.py` decides which nodes should be voters.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Runs the bridge for old tools in a thread of the quorum leader."""
+"""Runs the bridge, which mirrors the cluster into ZooKeeper for old Kafka tools, in a thread of the quorum leader."""
 
 from __future__ import annotations
 
@@ -35,8 +35,8 @@ class BridgeRunner:
     def ensure(self, session: int) -> None:
         """Starts the bridge's thread unless it is running.
 
-        `session` counts the ZooKeeper sessions that the node has opened. If it differs from the last call, the thread
-        is restarted, because the bridge needs a new ZooKeeper client too (see connection.py).
+        `session` counts the ZooKeeper sessions that the node has opened. If this count has changed since the last call,
+        the thread is restarted, because the bridge needs a new ZooKeeper client too (see connection.py).
         """
         is_recent = time.monotonic() - self._began_s < AGAIN_S
         if self._thread is not None and session == self._session and (self._thread.is_alive() or is_recent):
@@ -100,10 +100,10 @@ class BridgeRunner:
 
 
 def _remove_other_cluster(zookeeper: KazooClient, cluster_id: str) -> None:
-    """Deletes the znodes that the bridge of a former cluster has left at this ZooKeeper path. `cluster_id` is our own
-    id.
+    """Deletes the znodes that the bridge of a former cluster has left at this ZooKeeper path.
 
-    The znode that names the former cluster is deleted last, so that an interrupted cleanup is resumed.
+    `cluster_id` is the id of the current cluster. The znode that names the former cluster is deleted last, so that an
+    interrupted cleanup is resumed.
     """
     from zookeeper.bridge.brokers import FOLDERS
     from zookeeper.bridge.tree import ACTIVE, BRIDGE, content

@@ -1,8 +1,7 @@
-"""A node's blocking connection to ZooKeeper, which reads and writes the znodes by which nodes find each other
-(`roster.py`).
+"""A node's blocking connection to ZooKeeper, for the znodes by which nodes find each other (`roster.py`).
 
-After any failure, the next call creates a new kazoo client. If ZooKeeper has lost its data, it would reject the old
-client forever, because that client has seen a higher transaction id than the server has.
+After any failure, the next call creates a new kazoo client. The old client is not reused. A ZooKeeper that has lost its
+data would reject it forever, because that client has seen a higher transaction id than the server has.
 
 With `zookeeper.set.acl=true`, only the node's own login may change the znodes that it creates. Otherwise new znodes
 inherit their parent's ACL. That ACL cannot always be copied in full, because ZooKeeper hides other users' password
@@ -56,7 +55,10 @@ _NEEDS_LOGIN: Final = (
 
 
 class AccessDeniedError(DisconnectedError):
-    """Raised when ZooKeeper responds, but cannot be used as configured. Retrying does not help."""
+    """Raised when ZooKeeper responds, but the node cannot use it as configured. Retrying does not help.
+
+    For example, ZooKeeper may reject the node's login, or a znode may have unreadable content.
+    """
 
 
 class ZooKeeperConfig(NamedTuple):
@@ -64,7 +66,7 @@ class ZooKeeperConfig(NamedTuple):
     """The ZooKeeper address, in the form HOST:PORT,HOST:PORT/CHROOT."""
     login: Login = Login()
     sets_acl: bool = False
-    """The value of zookeeper.set.acl: whether only this login may change the znodes that it creates."""
+    """The value of zookeeper.set.acl: whether only this node's login may change the znodes that the node creates."""
 
 
 class ZooKeeperConnection:
@@ -84,14 +86,17 @@ class ZooKeeperConnection:
         self._root = f"/{chroot.strip('/')}".rstrip("/")
         self._client: KazooClient | None = None
         self._version: int | None = None
-        """The version of the roster znode at the last poll; None if it did not exist."""
+        """The version of the znode that lists the cluster's members, as of the last poll.
+
+        None if the znode was missing.
+        """
         self._shown: Presence | None = None
         self.sessions = 0
         self.local_host: str | None = None
         """The local address of the connection to ZooKeeper."""
 
     def poll(self, token: str) -> View:
-        """Reads the cluster's roster and the other processes' presence znodes, and watches them.
+        """Reads and watches the cluster's member list and the znodes that announce the other running nodes.
 
         `token` identifies this process. Raises DisconnectedError.
         """
@@ -106,7 +111,7 @@ class ZooKeeperConnection:
             return View(found and _decode(found[0], Roster), others, *self._occupant(client))
 
     def _occupant(self, client: KazooClient) -> tuple[bool, str | None]:
-        """Returns whether an Apache Kafka cluster uses this ZooKeeper path, and the cluster id in /cluster/id, if any.
+        """Returns (whether an Apache Kafka cluster uses this ZooKeeper path, the cluster id in /cluster/id or None).
 
         The znodes of a Barnabas bridge look like Kafka's, apart from a marker znode. A bridge writes the marker first
         and removes it last. So the marker is read both before and after the other znodes, in case a bridge starts or
@@ -123,9 +128,9 @@ class ZooKeeperConnection:
         return (has_brokers and not is_active) or (not has_bridge and (has_topics or found is not None)), shown_id
 
     def write(self, roster: Roster) -> bool:
-        """Writes the znode that lists the cluster's members (the roster), unless it has changed since the last poll.
+        """Writes the cluster's member list to its znode, unless that znode has changed since the last poll.
 
-        Returns False if another node changed it first. Raises DisconnectedError.
+        Returns False if another node has changed the znode first. Raises DisconnectedError.
         """
         with self._connected() as client:
             data = msgspec.json.encode(roster)
@@ -139,7 +144,10 @@ class ZooKeeperConnection:
             return True
 
     def show(self, presence: Presence) -> None:
-        """Creates or updates this process's ephemeral presence znode. Raises DisconnectedError."""
+        """Creates or updates the ephemeral znode that announces this process to other nodes.
+
+        Raises DisconnectedError.
+        """
         with self._connected() as client:
             path, data = self._path(presence.token), msgspec.json.encode(presence)
             if self._shown is None:
@@ -151,16 +159,16 @@ class ZooKeeperConnection:
             self._shown = presence
 
     def hide(self) -> None:
-        """Deletes this process's presence znode, if it has one. Raises DisconnectedError."""
+        """Deletes the ephemeral znode that announces this process, if that znode exists. Raises DisconnectedError."""
         if self._shown is not None:
             with self._connected() as client:
                 _wait_for_result(client.delete_async(self._path(self._shown.token)))
                 self._shown = None
 
     def close(self, wait_s: float = 0.0) -> None:
-        """Ends the ZooKeeper session on another thread, and waits at most `wait_s` for that.
+        """Ends the ZooKeeper session on another thread, and waits at most `wait_s` for that thread.
 
-        Closing takes long if ZooKeeper is gone.
+        A separate thread is used because closing takes a long time if ZooKeeper is down.
         """
         client, self._client, self._shown = self._client, None, None
         if client is not None:
@@ -216,9 +224,9 @@ class ZooKeeperConnection:
         self._client.start_async().wait(HANDSHAKE_S)
 
     def _probe(self) -> str:
-        """Opens a test connection to any ZooKeeper server, and returns its local address.
+        """Opens a test connection to any ZooKeeper server, and returns the connection's local address.
 
-        Unlike kazoo, this fails at once and reports the cause.
+        If no server is reachable, this fails at once and reports the cause, which kazoo does not do.
         """
         *others, last = self._servers
         for server in others:

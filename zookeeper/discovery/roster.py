@@ -21,7 +21,8 @@ NODES: Final = "/barnabas/nodes"
 MEMBERS_MAX: Final = 256
 """The size limit of the cluster's member list in ZooKeeper.
 
-A longer list loses the members that are not running and are not voters. Such a member adds itself again when it starts.
+If the list grows longer, members that are neither running nor voters are dropped. A dropped member adds itself again
+when it starts.
 """
 ABANDONED_MAX: Final = 64
 
@@ -45,9 +46,12 @@ class Roster(Struct, frozen=True):
     cluster_id: str
     founded_ms: int = 0
     replaces: str | None = None
-    """The id of the cluster that used this ZooKeeper path before this one, if any."""
+    """The id of the cluster that used this ZooKeeper path before the current cluster, if any."""
     voters: Mapping[int, str] = {}
-    """The directory id of each voter, by node id, as the leader last wrote them. Empty while unknown."""
+    """The directory id of each voter, by node id, as the quorum leader last wrote them to ZooKeeper.
+
+    Empty while the voters are unknown.
+    """
     members: Mapping[int, Member] = {}
     abandoned: tuple[str, ...] = ()
     """The directory ids of voters that were declared lost and removed from the quorum by force.
@@ -70,7 +74,7 @@ class Presence(Struct, frozen=True):
     node_id: int | None
     """The node's id, or None until one has been assigned through ZooKeeper."""
     directory: str
-    """The id of the node's metadata log directory. An empty disk gets this id when it is formatted."""
+    """The id of the node's metadata log directory. If the disk is still empty, formatting will assign this id."""
     cluster_id: str | None
     """The id of the cluster that the node's data belongs to; None if its disk is empty."""
     is_running: bool = False
@@ -85,16 +89,17 @@ class Presence(Struct, frozen=True):
 
 
 class View(NamedTuple):
-    """What one poll found in ZooKeeper: the cluster's member list, the other running nodes, and any Apache Kafka
-    data.
-    """
+    """What one poll found in ZooKeeper: the cluster's member list, other running nodes, and Apache Kafka's znodes."""
 
     roster: Roster | None = None
     others: Sequence[Presence] = ()
     has_kafka: bool = False
     """Whether Apache Kafka has brokers or metadata in this ZooKeeper path."""
     shown_id: str | None = None
-    """The cluster id in /cluster/id, written by Apache Kafka or by a bridge."""
+    """The cluster id in /cluster/id.
+
+    It was written either by Apache Kafka, or by the bridge that mirrors a Barnabas cluster for old tools.
+    """
 
     @property
     def waiting(self) -> tuple[str, ...]:
@@ -109,7 +114,7 @@ def lost_voters(voters: Mapping[int, str], present: Sequence[Presence]) -> dict[
     """Returns the voters that have lost their disks, as a map from node id to the lost directory id.
 
     A voter's disk counts as lost if the node is running again with a different directory id. A voter that is not
-    running may still have its disk, so it is not included.
+    running may still have its disk, so such a voter is not included.
     """
     ids, directories = {each.node_id for each in present}, {each.directory for each in present}
     return {voter: directory for voter, directory in voters.items() if voter in ids and directory not in directories}

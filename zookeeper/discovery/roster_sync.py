@@ -1,8 +1,7 @@
-"""A background task of a running node that keeps its znodes up to date, and passes the other nodes' addresses from
-ZooKeeper to Raft.
+"""A background task that keeps a running node's znodes up to date.
 
-`running.py` makes the decisions. The node depends on none of this: without ZooKeeper it continues with the last
-addresses.
+It also passes the other nodes' addresses from ZooKeeper to Raft. `running.py` makes the decisions. The node does not
+depend on this task: if ZooKeeper is down, the node continues with the last known addresses.
 """
 
 from __future__ import annotations
@@ -41,7 +40,7 @@ T = TypeVar("T")
 
 POLL_INTERVAL_S: Final = 1.0
 HURRIED_S: Final = 0.2
-"""The shorter ZooKeeper poll interval that applies while this node starts, for at most HURRY_S."""
+"""The ZooKeeper poll interval while this node is starting. This shorter interval applies for at most HURRY_S."""
 HURRY_S: Final = 10.0
 LEAVE_S: Final = 1.0
 NEWEST: Final = 5
@@ -211,7 +210,8 @@ def advice(given: Mapping[str, str], config: NodeConfig, roster: Roster) -> str:
 async def _in_thread(work: Callable[..., T], *arguments: object) -> T:
     """Runs a blocking function on a new thread, and returns its result.
 
-    The thread is a daemon, so that a name lookup for a vanished ZooKeeper cannot delay the process's exit.
+    The thread is a daemon, so that a name lookup for a ZooKeeper host that no longer exists cannot delay the process's
+    exit.
     """
     result: Future[T] = Future()
 

@@ -1,13 +1,14 @@
-"""Decides a running node's next step, from its role in the quorum and the contents of ZooKeeper. This module does no
-I/O.
+"""Decides a running node's next step, from its role in the quorum and the contents of ZooKeeper.
+
+This module does no I/O.
 
 Two unusual situations are handled here. In the first, ZooKeeper loses its data while the running cluster cannot reach
-it, and a node with an empty disk founds a second cluster. If the original cluster reconnects within ten minutes, the
-second cluster's nodes stop, and keep their data. If it reconnects later, both clusters keep running.
+ZooKeeper, and a node with an empty disk founds a second cluster. If the original cluster reconnects within ten minutes,
+the second cluster's nodes stop, and keep their data. If it reconnects later, both clusters keep running.
 
-In the second, two of three voters have lost their disks. The third voter then continues alone after 10 s. A broker
-stops if it has applied metadata changes that this voter lacks. After a restart, the broker follows the quorum, and
-marks the topics that the quorum does not know as stray.
+In the second situation, two of three voters have lost their disks. After 10 s, the third voter makes itself the only
+voter. A broker stops if it has applied metadata changes that this voter lacks. After a restart, the broker follows the
+quorum, and marks the topics that the quorum does not know as stray.
 """
 
 from __future__ import annotations
@@ -23,9 +24,9 @@ from zookeeper.discovery.starting import is_taken, why_abandoned, why_not_beside
 LEADERLESS_S: Final = 10.0
 """How long a node waits for Raft to elect a leader, before it concludes that no election can succeed."""
 YOUNG_MS: Final = 10 * 60_000
-"""How long after its founding a cluster shuts down if an older cluster returns to the same ZooKeeper path.
+"""The age up to which a new cluster shuts down if an older cluster returns to the same ZooKeeper path.
 
-While the older cluster cannot reach ZooKeeper, a node with an empty disk may found a new cluster by mistake.
+Such a new cluster is a mistake: a node with an empty disk founded it while the older cluster could not reach ZooKeeper.
 """
 
 
@@ -34,7 +35,7 @@ class NodeState(NamedTuple):
     presence: Presence
     member: Member
     known: Roster
-    """The last known roster of this node's own cluster."""
+    """The last known member list of this node's own cluster."""
     voters: Mapping[int, str]
     """The directory id of each voter, by node id, according to this node's metadata log."""
     highest_id: int
@@ -46,10 +47,10 @@ class NodeState(NamedTuple):
 
 
 class KeepRoster(NamedTuple):
-    """The decision to store the member list `roster` in ZooKeeper, unless it is already there.
+    """The decision to store the member list `roster` in ZooKeeper, unless ZooKeeper already has that list.
 
-    `lost` is normally empty. If all other voters have lost their disks, it names them, and this node makes itself the
-    only voter.
+    `lost` is normally empty. If all other voters have lost their disks, `lost` names those voters, and this node makes
+    itself the only voter.
     """
 
     roster: Roster
@@ -57,7 +58,7 @@ class KeepRoster(NamedTuple):
 
 
 class StandAside(NamedTuple):
-    """The decision to keep running with the last known addresses, and to write nothing to ZooKeeper."""
+    """The decision to write nothing to ZooKeeper. The node keeps running with its peers' last known addresses."""
 
     reason: str
 
@@ -114,10 +115,10 @@ def _beside_other(own: NodeState, view: View, theirs: Roster) -> Step:
 
 
 def _lost_majority(own: NodeState, view: View, roster: Roster) -> dict[int, str]:
-    """Checks whether this is the only voter that still has its data, because all others have restarted with empty
-    disks.
+    """Returns the voters that have lost their disks, but only if this node is the only voter that still has data.
 
-    If so, returns their old directory ids by node id. Otherwise returns an empty dict.
+    That happens if all other voters have restarted with empty disks. The result maps their node ids to their old
+    directory ids. In any other situation, the result is empty.
 
     The voters are listed both in the metadata log and in ZooKeeper. Either list may be outdated, so both are checked.
     """

@@ -1,7 +1,7 @@
-"""Derives a node's settings from those of a ZooKeeper-mode broker and its placement in the cluster.
+"""Derives a KRaft node's settings from a ZooKeeper-mode broker's settings and from the addresses found in ZooKeeper.
 
-Unless the user sets their replication factor, internal topics get one replica for each broker that is running at the
-start, up to three. If the node is configured with `KAFKA_CFG_` variables, they get one replica, as in bitnami/kafka.
+By default, internal topics get one replica for each broker that is running when this node starts, up to three. If the
+node is configured with `KAFKA_CFG_` variables, the default is one replica, as in bitnami/kafka.
 """
 
 from __future__ import annotations
@@ -35,8 +35,9 @@ INTER_BROKER: Final = "inter.broker.listener.name"
 ID_MAX: Final = 2**31 - 1
 _QUORUM_KEYS: Final = ("controller.quorum.voters", "controller.quorum.auto.join.enable")
 _PATIENT: Final = {"initial.broker.registration.timeout.ms": str(2**31 - 1)}
-"""A default that makes a broker wait indefinitely to register, because ZooKeeper-mode brokers may be started in any
-order and at any time.
+"""A default setting that makes a broker wait indefinitely for its registration with the controller.
+
+It is needed because ZooKeeper-mode brokers may be started in any order and at any time.
 """
 
 
@@ -122,8 +123,8 @@ _USUAL_MAP: Final = str(BROKER_KEYS[PROTOCOL_MAP].default_text)
 def _find_controller_listener(texts: Mapping[str, str]) -> str:
     """Returns the name of the listener that the settings open for the controller, or "" if there is none.
 
-    Old files may have a controller.listener.names left over from an attempt with KRaft. That setting is ignored unless
-    it names a listener that brokers do not need.
+    Old files may have a controller.listener.names left over from an earlier attempt to use KRaft. That setting counts
+    only if it names a listener that is neither the only one nor the inter-broker listener.
     """
     name = texts.get(NAMES, "").partition(",")[0].strip().upper()
     opened = {entry.partition(":")[0].strip().upper() for entry in texts.get("listeners", "").split(",")} - {""}
@@ -136,10 +137,10 @@ def _find_endpoint(endpoints: Sequence[Endpoint], name: str) -> Endpoint | None:
 
 
 def _with_inter_broker_listener(broker: OldBroker) -> OldBroker:
-    """Returns the broker's settings with an inter-broker listener added, if they need one.
+    """Returns the broker's settings, with an inter-broker listener chosen if the settings imply none.
 
-    They need one if they neither name an inter-broker listener nor have a PLAINTEXT listener, which is the default. The
-    listener INTERNAL is chosen if it exists, and otherwise the first.
+    That is the case if the settings name no inter-broker listener, and also lack the default, a PLAINTEXT listener. The
+    listener INTERNAL is then chosen if it exists, and otherwise the first listener.
     """
     names = [each.listener_name for each in broker.listeners]
     if not names:
@@ -161,8 +162,8 @@ def _number(texts: Mapping[str, str], key: str, default: int) -> int | None:
 def _replicas(brokers: int, given: Mapping[str, str]) -> dict[str, str]:
     """Returns default replication settings for the internal topics, according to the number of brokers.
 
-    A fixed default would not do. Some container images default to 1 replica and others to 3, and configurations written
-    for either must work.
+    A fixed default would not work. Some container images default to 1 replica and others to 3, and configurations
+    written for either kind of image must work.
     """
     count = str(min(brokers, 3))
     found = {"offsets.topic.replication.factor": count}

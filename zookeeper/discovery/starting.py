@@ -1,10 +1,11 @@
-"""Decides whether a starting node founds a cluster, joins one, waits, or refuses to start. The decision depends on the
-node's disk and on the contents of ZooKeeper.
+"""Decides whether a starting node founds a cluster, joins one, waits, or refuses to start.
 
-A node without `broker.id` is assigned an id above `reserved.broker.max.id`. If it loses its disk, it is recognized by
-its advertised address, and gets the same id again. This does not work if that address has changed, or is a container's
-IP address. A node refuses to start if its id is in use, or if the ZooKeeper path belongs to Apache Kafka or to another
-cluster.
+The decision depends on the node's disk and on the contents of ZooKeeper.
+
+A node without `broker.id` is assigned an id above `reserved.broker.max.id`. If such a node loses its disk, it is
+recognized by its advertised address, and gets the same id again. This does not work if that address has changed, or is
+a container's IP address. A node refuses to start if its id is in use, or if the ZooKeeper path belongs to Apache Kafka
+or to another cluster.
 """
 
 from __future__ import annotations
@@ -18,11 +19,10 @@ from zookeeper.discovery.roster import Member, Presence, Roster, View, lost_vote
 
 OWN_CHROOT: Final = "give this cluster a chroot of its own: zookeeper.connect=HOST:PORT/NAME"
 UNNAMED_DELAYS: Final = 6
-"""A longer wait before a node with an empty disk founds a cluster that replaces the old one, as a multiple of the
-normal wait.
+"""The factor by which a node with an empty disk waits longer than normal before it replaces the old cluster.
 
-It applies if the node cannot tell whether all old voters have lost their disks. That happens when some starting nodes
-have no id yet, because each of them may be either a returning voter or an additional node.
+The longer wait applies if the node cannot tell whether all old voters have lost their disks. That happens when some
+starting nodes have no id yet, because each of them may be either a returning voter or an additional node.
 """
 
 
@@ -32,7 +32,7 @@ class StartingNode(NamedTuple):
     known: Roster
     """The cluster's id and member list, as stored on this node's disk.
 
-    If the disk is empty, they describe the cluster that this node would found.
+    If the disk is empty, this field describes the cluster that this node would found.
     """
     first_id: int = 1001
     """The lowest node id that may be assigned automatically."""
@@ -44,7 +44,10 @@ class StartingNode(NamedTuple):
 
 
 class FoundCluster(NamedTuple):
-    """The decision to found a new cluster: write the roster, format the disk as the only voter, and start."""
+    """The decision to found a new cluster.
+
+    The node writes the member list to ZooKeeper, formats its disk as the only voter, and starts.
+    """
 
     node_id: int
     roster: Roster
@@ -57,8 +60,10 @@ class FoundCluster(NamedTuple):
 
 
 class JoinCluster(NamedTuple):
-    """The decision to join an existing cluster: write the roster, format the disk as a non-voter if it is empty, and
-    start.
+    """The decision to join an existing cluster.
+
+    The node writes the updated member list to ZooKeeper, formats its disk as a non-voter if the disk is empty, and
+    starts.
     """
 
     node_id: int
@@ -91,7 +96,7 @@ def decide(own: StartingNode, view: View) -> Decision:
 
 
 def with_assigned_id(own: StartingNode, view: View) -> Presence:
-    """Returns the node's `Presence` with its automatically assigned node id filled in.
+    """Returns the node's announcement for ZooKeeper (`Presence`), with the automatically assigned node id filled in.
 
     The id is looked up in the cluster's member list, first by this node's directory id, and then by its advertised
     address.
@@ -132,10 +137,9 @@ def why_abandoned() -> str:
 
 
 def is_taken(view: View, cluster_id: str) -> bool:
-    """Whether this ZooKeeper path is used by Apache Kafka or by a cluster other than `cluster_id`, judging by Kafka's
-    znodes.
+    """Whether Apache Kafka, or a Barnabas cluster other than `cluster_id`, uses this ZooKeeper path.
 
-    Used for a path that has no roster (the member list that Barnabas writes).
+    The answer is based on Kafka's znodes, such as /cluster/id. It is needed if the path has no Barnabas member list.
     """
     return view.shown_id != cluster_id and (view.has_kafka or view.shown_id is not None)
 
@@ -203,7 +207,7 @@ def _with_roster(own: StartingNode, view: View, roster: Roster) -> Decision:
 
 
 def _may_be_unnamed(voters: set[int], roster: Roster, everyone: list[Presence]) -> bool:
-    """Whether the missing `voters` could have come back with empty disks, as the starting nodes that have no id yet."""
+    """Whether the starting nodes that have no id yet could be the missing `voters`, restarted with empty disks."""
     # A node that has just got its id does not show it yet, but the roster has its directory.
     by_directory = {member.directory: each for each, member in roster.members.items()}
     present = [by_directory.get(each.directory, each.node_id) for each in everyone]

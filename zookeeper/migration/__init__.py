@@ -10,13 +10,15 @@
     (broker/node/takeover.py imports the bundle at a node's first start)
     commands.py           the steps of `barnabas migrate zookeeper`, in order
 
-Start with `commands.py`. The cluster's metadata becomes one KRaft snapshot, which is the same for all voters. Its epoch
-is above those of the old controllers. Ids that ZooKeeper lacks are derived deterministically, so the command can be run
-again at any time. The rollback can be interrupted and repeated too, because it only writes the znodes that differ.
+Start with `commands.py`. The cluster's metadata becomes one KRaft snapshot, which is the same for all voters. The
+snapshot's epoch is higher than any controller epoch of the old cluster. Ids that ZooKeeper lacks are derived
+deterministically, so the command can be run again at any time. The rollback can be interrupted and repeated too,
+because it only writes the znodes that differ.
 
 After the migration, Barnabas owns the znode `/controller`, which keeps old brokers from leading. Until the migration is
-finalized, the metadata contains `barnabas.compatible.release`. While that is set, features that old brokers cannot read
-stay at level 0, and `meta.properties` keeps the old format.
+finalized, the metadata contains `barnabas.compatible.release`. While that setting exists, features that old brokers
+cannot read stay at level 0, and `meta.properties` keeps the old format.
 
-Counterparts: kafka.zk.migration, KRaftMigrationDriver (KIP-866), which need the old cluster to run beside the new.
+Counterparts: kafka.zk.migration, KRaftMigrationDriver (KIP-866), which need the old and the new cluster to run at the
+same time.
 """

@@ -1,9 +1,9 @@
 """Writes the migration's output directory: node-ID.properties for each node, and one metadata snapshot for all nodes.
 
-The snapshot is in Raft's format. Each node puts it into its metadata log at its first start (takeover.py), and so all
-voters begin with the same committed records. The snapshot's epoch is above those of the old controllers. In turn,
-`--undo` stores an epoch in ZooKeeper that is above those of the KRaft nodes. So a higher epoch always means more recent
-metadata, in a snapshot or in a metadata log.
+The snapshot is in Raft's format. Each node copies the snapshot into its metadata log at its first start (takeover.py),
+and so all voters begin with the same committed records. The snapshot's epoch is higher than any controller epoch of the
+old cluster. Likewise, `--undo` stores a controller epoch in ZooKeeper that is higher than any KRaft epoch. So a higher
+epoch always means more recent metadata, in a snapshot or in a metadata log.
 """
 
 from __future__ import annotations
@@ -19,7 +19,10 @@ from raft.snapshots import MembershipAt, SnapshotWriter, file_name
 from storage.files import Files, make_dirs_durably
 
 STATIC_QUORUM: Final = MembershipAt(0, None)
-"""The membership stored in the migration's snapshot: kraft.version 0, whose voters are listed in the property files."""
+"""The quorum membership that the migration's snapshot stores.
+
+It is a static quorum (kraft.version 0), so the voters are listed in the property files.
+"""
 
 
 def snapshot_of(image: MetadataImage, controller_epoch: int) -> OffsetAndEpoch:

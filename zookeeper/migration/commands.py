@@ -43,8 +43,9 @@ from zookeeper.migration.znodes.cluster import BROKERS, CONTROLLER, CONTROLLER_E
 Echo = Callable[[str], None]
 
 NOT_MIGRATED: Final = "The cluster is in ZooKeeper already. Start the old brokers with their old files."
-"""The message for a rollback that has nothing to do, for example because an earlier one was interrupted at its very
-end.
+"""The message for a rollback that has nothing to do.
+
+For example, an earlier rollback may have been interrupted after its last change to ZooKeeper.
 """
 
 RESPONSE_TIMEOUT_S: Final = 2.0
@@ -52,13 +53,15 @@ AT_ONCE: Final = 32
 
 
 class Departure(NamedTuple):
-    """The status of an already migrated cluster, which is printed in place of a plan.
+    """The status of a cluster that has already been migrated out of ZooKeeper.
 
-    ZooKeeper still has the metadata from the time of the migration. A new plan made from it would be out of date once a
-    KRaft node has run.
+    `barnabas migrate zookeeper` prints this status in place of a migration plan.
+
+    ZooKeeper still has the metadata from the time of the migration. A new plan based on that metadata would be out of
+    date once a KRaft node has run.
 
     KRaft nodes do not register in ZooKeeper, so they are detected indirectly. If an old broker is not registered, but
-    something responds at its address, that is assumed to be a KRaft node.
+    something responds at its address, the responder is assumed to be a KRaft node.
     """
 
     since: str
@@ -120,7 +123,7 @@ def departure(tree: Tree, brokers: Sequence[OldBroker]) -> Departure | None:
 
 
 def _address(broker: OldBroker) -> HostPort | None:
-    """Returns the broker's address; None if its file has none."""
+    """Returns the old broker's address, or None if its property file does not give one."""
     for each in (*broker.advertised, *broker.listeners):
         if each.host not in (None, ANY_ADDRESS, "::"):
             return HostPort(each.host, each.port)
@@ -144,10 +147,10 @@ def migrate(
     files: Files,
     echo: Echo,
 ) -> None:
-    """Migrates a stopped cluster out of ZooKeeper, and writes the nodes' files to `directory`. If that is None, it only
-    prints the plan.
+    """Migrates a stopped cluster out of ZooKeeper, and writes the new nodes' files to `directory`.
 
-    For an already migrated cluster it prints the status. An interrupted run may write the same files again.
+    If `directory` is None, the function only prints the plan, or the status if the cluster has already been migrated.
+    After an interrupted run, a second run may write the same files again.
 
     Raises MigrationError or OSError.
     """
@@ -199,8 +202,9 @@ def undo(
 ) -> None:
     """Rolls a stopped cluster back to its old ZooKeeper-mode brokers.
 
-    `configs` are the nodes' property files, plus those of old brokers whose passwords must be encrypted. `copies` are
-    metadata logs copied from other hosts.
+    `configs` are the KRaft nodes' property files. They may include the old brokers' files, whose
+    `password.encoder.secret` is needed to encrypt passwords in ZooKeeper. `copies` are metadata logs copied from other
+    hosts.
 
     Raises MigrationError or OSError.
     """
@@ -227,7 +231,10 @@ def undo(
 
 
 def give_up(address: str, login: Login, echo: Echo) -> None:
-    """Lets old brokers resume after a migration whose nodes were never started. Raises MigrationError."""
+    """Undoes a migration whose KRaft nodes were never started, so that the old brokers can run again.
+
+    It only deletes the /controller znode that locks them out. Raises MigrationError.
+    """
     with ZooKeeper(address, login) as zookeeper:
         tree = zookeeper.read_standing()
         check_stopped(tree)
@@ -255,8 +262,9 @@ def _split_configs(configs: Sequence[Path]) -> tuple[list[NodeConfig], list[OldB
 
 
 def _metadata_logs(files: Files, nodes: Sequence[NodeConfig], copies: Sequence[str]) -> list[str]:
-    """Returns the folders of the metadata logs to read: those of the controllers on this host, and those in
-    `copies`.
+    """Returns the folders of the metadata logs that a rollback reads.
+
+    These are the logs of the controllers on this host, and the `copies` of logs from other hosts.
     """
     found = []
     for node in nodes:
@@ -297,7 +305,7 @@ def _check_files(plan: Plan, brokers: Sequence[OldBroker], options: MigrationOpt
 def _claim(zookeeper: ZooKeeper, tree: Tree, content: bytes) -> None:
     """Creates the persistent /controller znode that locks old brokers out.
 
-    Raises MigrationError if a broker has started in the meantime.
+    Raises MigrationError if a broker has started since `tree` was read.
     """
     if is_claimed(tree):
         return

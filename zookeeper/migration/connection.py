@@ -39,13 +39,13 @@ from zookeeper.migration.znodes.topics import TOPICS, read_assignment, state_pat
 
 SESSION_S: Final = 10.0
 RETRY_S: Final = 60.0
-"""How long a request is retried after a lost connection."""
+"""How long a ZooKeeper request is retried after a lost connection."""
 
 SINGLE: Final = (CLUSTER_ID, CONTROLLER, CONTROLLER_EPOCH, MIGRATION, PRODUCER_IDS)
 WHOLE: Final = (BROKERS, "/config", "/kafka-acl", "/kafka-acl-extended", "/delegation_token", "/admin")
-"""The znodes whose whole subtrees are read, except for `CHANGES`."""
+"""The znodes whose whole subtrees the migration reads. The subtree of `CHANGES` is skipped."""
 CHANGES: Final = "/config/changes"
-"""The znode with change notifications for running brokers, which the migration does not need."""
+"""The znode that notifies running brokers of changed settings. The migration does not need it."""
 
 
 class ZooKeeper:
@@ -106,8 +106,7 @@ class ZooKeeper:
     # ---- changing
 
     def claim(self, data: bytes, controller_epoch_version: int) -> bool:
-        """Tries to create /controller as a persistent znode, which locks old brokers out. Returns whether that
-        succeeded.
+        """Tries to create /controller as a persistent znode, which locks old brokers out. Returns True on success.
 
         It fails if the znode already exists with other data. It also fails if /controller_epoch no longer has the
         version `controller_epoch_version`, which means that a controller has been elected in the meantime.
@@ -121,7 +120,10 @@ class ZooKeeper:
             return found is not None and self._client.retry(self._client.get, CONTROLLER)[0] == data
 
     def apply(self, changes: Sequence[Change]) -> None:
-        """Applies changes in order. An already applied change counts as success. Raises MigrationError."""
+        """Writes `changes` to ZooKeeper in order.
+
+        A change that has already been made counts as a success. Raises MigrationError.
+        """
         with _translate_errors(self.address):
             for part in portions(changes):
                 if not self._is_made(part, {}):
@@ -155,7 +157,10 @@ class ZooKeeper:
             self._client.set(change.path, change.data)
 
     def _acl_for(self, path: str) -> list[ACL]:
-        """Returns the ACL of the nearest existing ancestor, which is the ACL that brokers give to new znodes there."""
+        """Returns the ACL for a new znode at `path`, which is the ACL of its nearest existing ancestor.
+
+        Kafka's brokers would give the znode the same ACL.
+        """
         parent = path.rpartition("/")[0]
         if parent not in self._acls:
             try:

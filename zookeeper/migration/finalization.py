@@ -1,7 +1,7 @@
 """Finalizes a migration on a running cluster: its nodes may then write data that old brokers cannot read.
 
-The features that were held back get the levels of a new cluster. Nodes replace the old meta.properties by themselves
-(broker/node/migrated_identity.py).
+Some features were kept at level 0 to allow a rollback. They are now raised to the default levels of a new cluster. Each
+node replaces its old meta.properties automatically (broker/node/migrated_identity.py).
 """
 
 from __future__ import annotations
@@ -22,7 +22,9 @@ UPGRADE = 1
 
 
 def finalize(client: Client, echo: Callable[[str], None]) -> None:
-    """Makes a migration final, which ends the option to roll back, and raises the feature levels that were held back.
+    """Makes a migration final, so that it can no longer be rolled back.
+
+    The features that were kept at level 0 for the old brokers are upgraded.
 
     Raises ClientError, or MigrationError if there is nothing to finalize.
     """

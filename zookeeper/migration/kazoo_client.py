@@ -1,7 +1,7 @@
 """Helpers around the ZooKeeper client kazoo, for the migration and the bridge.
 
 Requests are pipelined, since a large cluster has a znode per partition. The client has its own thread, and
-authenticates again with each session.
+authenticates again for each new ZooKeeper session.
 """
 
 from __future__ import annotations
@@ -23,7 +23,10 @@ AT_ONCE: Final = 1000
 """The maximum number of ZooKeeper requests in flight."""
 CHANGES_AT_ONCE: Final = 200
 BYTES_AT_ONCE: Final = 400_000
-"""The maximum size of the changes in one transaction. By default, ZooKeeper accepts no more than a megabyte."""
+"""The maximum size of the znode changes in one ZooKeeper transaction.
+
+By default, ZooKeeper accepts no more than a megabyte.
+"""
 CONNECT_S: Final = 15.0
 RESPONSE_TIMEOUT_S: Final = 30.0
 ANY_VERSION: Final = -1
@@ -56,7 +59,7 @@ class Login(NamedTuple):
 class Change(NamedTuple):
     path: str
     data: bytes | None
-    """The znode's new data, or None to delete the znode, which must have no children by then."""
+    """The znode's new data, or None to delete the znode. A znode can be deleted only if it has no children."""
     version: int | None = None
     """The znode version that the change expects to replace or delete; None to create a new znode."""
     is_ephemeral: bool = False
@@ -81,7 +84,7 @@ def new_client(address: str, login: Login, session_s: float, retry: KazooRetry |
 
 
 def inherit_acl(client: KazooClient, parent: Sequence[ACL]) -> list[ACL]:
-    """Returns the ACL for a new znode, given its parent's ACL as this client has read it.
+    """Returns the ACL for a new znode, based on the ACL that this client has read from the parent znode.
 
     ZooKeeper masks each digest entry as `USER:x` for a client without the ADMIN permission (ZOOKEEPER-1392). A copy of
     a masked entry would match nobody. So the client's own digest is filled in again, and the other masked entries are

@@ -1,7 +1,7 @@
 """Reads a broker's ZooKeeper credentials from the broker's own files.
 
-These are the section `Client` of its JAAS file, and the zookeeper.ssl.* settings in its server.properties. A separate
-file with USER:PASSWORD can be given for ZooKeeper's digest scheme, which Kafka's brokers do not use.
+The credentials are in the section `Client` of the JAAS file, and in the zookeeper.ssl.* settings of server.properties.
+A separate file with USER:PASSWORD can be given for ZooKeeper's digest scheme, which Kafka's brokers do not use.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Reads the metadata of a stopped cluster from its disks, without writing.
 
-The logs of a majority of the controllers are enough. Each committed record is in at least one of them, and the most
-up-to-date one has all committed records. It is also the log with which the quorum would continue.
+The logs of a majority of the controllers are enough. Each committed record is in at least one of those logs, and the
+most up-to-date log has all committed records. After a restart, the quorum would continue with that log too.
 """
 
 from __future__ import annotations
@@ -50,7 +50,8 @@ def find_log(files: ReadableFiles, path: str) -> str:
 def longest_log(files: ReadableFiles, paths: Sequence[str], controllers: int) -> MetadataLog:
     """Returns the most up-to-date of the controllers' metadata logs, which has all committed records.
 
-    Raises MigrationError if the logs are not from a majority of the controllers, or one is in use.
+    Raises MigrationError if the logs are not from a majority of the controllers, or if a running node is using one of
+    the logs.
     """
     found = {}
     for path in paths:
@@ -89,7 +90,10 @@ def _snapshots(files: ReadableFiles, path: str) -> list[OffsetAndEpoch]:
 
 
 def _batches(files: ReadableFiles, path: str, from_offset: int) -> Sequence[RecordBatch]:
-    """Returns the whole, valid batches from an offset on. Nothing after a torn batch was committed."""
+    """Returns the record batches of a metadata log, starting at `from_offset`.
+
+    Reading stops at the first incomplete or corrupt batch, because nothing after such a batch was committed.
+    """
     batches: list[RecordBatch] = []
     for base_offset in sorted(base_offsets_of(files.list_dir(path))):
         try:

@@ -60,7 +60,7 @@ class OldCluster(NamedTuple):
     """
     image: MetadataImage
     ignored_topic_settings: Sequence[str]
-    """Topic settings that no longer exist."""
+    """The names of the old cluster's topic settings that the new nodes do not support."""
 
 
 def read_cluster(tree: Tree, brokers: Sequence[OldBroker]) -> OldCluster:
@@ -98,8 +98,8 @@ def read_cluster(tree: Tree, brokers: Sequence[OldBroker]) -> OldCluster:
 def old_release(tree: Tree, brokers: Sequence[OldBroker]) -> str:
     """Returns the oldest Kafka release that the old brokers might be running.
 
-    The release is taken from inter.broker.protocol.version. If no broker sets that, it is inferred from whether the
-    topics have ids. Guessing too old a release is harmless.
+    The release is taken from inter.broker.protocol.version. If no broker sets that property, the release is inferred
+    from whether the topics have ids. Guessing too old a release is harmless.
     """
     named = [broker.settings.get("inter.broker.protocol.version", "") for broker in brokers]
     releases = [".".join(text.split("-")[0].split(".")[:2]) for text in named if text]
@@ -115,8 +115,10 @@ def release_number(release: str) -> tuple[int, ...]:
 
 
 def secrets_of(brokers: Sequence[OldBroker]) -> Secrets:
-    """Returns each broker's `password.encoder.secret`, by broker id. The first broker's secret is also returned under
-    `<default>`, to decrypt the cluster-wide settings."""
+    """Returns each broker's `password.encoder.secret`, by broker id.
+
+    The first broker's secret is also returned under the key `<default>`, to decrypt the cluster-wide settings.
+    """
     with_secret = [broker for broker in brokers if PASSWORD_SECRET in broker.settings]
     secrets = {str(broker.id): broker.settings[PASSWORD_SECRET] for broker in with_secret}
     return {"<default>": next(iter(secrets.values())), **secrets} if secrets else {}
@@ -127,7 +129,7 @@ def directory_ids(cluster_id: str, broker: OldBroker) -> list[Uuid]:
 
 
 def _registration(cluster_id: str, broker: OldBroker) -> BrokerRegistration:
-    """Returns the registration of a stopped broker. It registers again when it starts."""
+    """Returns a KRaft registration for an old broker, marked as fenced. The node registers again when it starts."""
     listeners = broker.advertised or broker.listeners
     return BrokerRegistration(
         id=broker.id,
@@ -152,9 +154,9 @@ def _registration(cluster_id: str, broker: OldBroker) -> BrokerRegistration:
 def _usable(
     configs: Mapping[ConfigResource, Mapping[str, str]], topics: Mapping[str, TopicImage]
 ) -> tuple[dict[ConfigResource, dict[str, str]], list[str]]:
-    """Filters dynamic settings for the new cluster.
+    """Selects the old cluster's dynamic settings that the new cluster can use.
 
-    Returns the settings that still apply, and the names of topic settings that no longer exist.
+    Returns (usable settings by resource, names of the topic settings that are no longer supported).
     """
     usable: dict[ConfigResource, dict[str, str]] = {}
     ignored: set[str] = set()

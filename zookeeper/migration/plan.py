@@ -26,7 +26,10 @@ from zookeeper.migration.znodes.cluster import read_controller_epoch
 from zookeeper.migration.znodes.topics import DELETED_TOPICS
 
 CONTROLLERS: Final = 3
-"""The default number of controllers: the fewest that survive one failure. More only slow the quorum down."""
+"""The default number of controllers: the fewest that survive one failure.
+
+Additional controllers only slow the quorum down.
+"""
 
 
 class MigrationOptions(NamedTuple):
@@ -35,7 +38,7 @@ class MigrationOptions(NamedTuple):
     controllers: Sequence[str] = ()
     """The brokers that become controllers, each as ID or ID@HOST:PORT."""
     protocol: str | None = None
-    """The security protocol of the controllers' listener; None for the inter-broker protocol."""
+    """The security protocol of the controllers' listener. None means the inter-broker listener's protocol."""
     absent: frozenset[int] = frozenset()
     """The ids of brokers that are gone for good, and are not migrated."""
     insecure_ignore: frozenset[str] = frozenset()

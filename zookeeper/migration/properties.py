@@ -1,4 +1,4 @@
-"""Converts each old broker's property file into a node's.
+"""Converts each old broker's property file into the property file of a KRaft node.
 
 The user's lines are kept, including comments. ZooKeeper's settings are commented out, and their replacements are
 appended. Only `read_broker` and `broker_of` read files.
@@ -53,7 +53,7 @@ _GONE: Final = frozenset(
         "reserved.broker.max.id",
     }
 )
-"""The broker settings of Kafka 3.9 and earlier that no longer exist, apart from the ZooKeeper settings."""
+"""The broker settings of Kafka 3.9 and earlier that have since been removed. ZooKeeper settings are not listed here."""
 _GONE_PREFIXES: Final = ("password.encoder.",)
 _RENAMED: Final[Mapping[str, Sequence[str]]] = {
     "delegation.token.master.key": ("delegation.token.secret.key",),
@@ -63,7 +63,7 @@ _RENAMED: Final[Mapping[str, Sequence[str]]] = {
     ),
 }
 _NAMES: Final = ("CONTROLLER", "QUORUM", "KRAFT")
-"""The candidate names for the controllers' listener. The first that the user has not already taken is used."""
+"""The candidate names for the controllers' listener. The first name that no existing listener has is used."""
 _HEADER: Final = "\n# Settings in place of ZooKeeper, by `barnabas migrate zookeeper`\n"
 
 
@@ -77,7 +77,7 @@ class OldBroker(NamedTuple):
 
     @property
     def host(self) -> str | None:
-        """The host at which other brokers reach this one; None if the file has none."""
+        """The host at which other brokers reach this broker; None if its property file does not give a host."""
         hosts = (each.host for each in (*self.advertised, *self.listeners))
         return next((host for host in hosts if host not in (None, ANY_ADDRESS, "::")), None)
 
@@ -102,7 +102,7 @@ class Quorum(NamedTuple):
 
 
 def read_broker(file: Path) -> OldBroker:
-    """Reads a ZooKeeper-mode broker's property file. Raises MigrationError if it is any other file."""
+    """Reads a ZooKeeper-mode broker's property file. Raises MigrationError if the file is of any other kind."""
     try:
         settings = {entry.key: entry.value.strip() for entry in read_properties(file)}
         return broker_of(str(file), read_text(file), settings)
@@ -180,7 +180,10 @@ def free_listener_name(brokers: Iterable[OldBroker]) -> str:
 
 
 def free_ports(brokers: Sequence[OldBroker], controllers: Mapping[int, str]) -> dict[int, int]:
-    """Returns a port for each controller, given their hosts. Controllers on one host get different ports."""
+    """Returns a port for each controller, by node id. `controllers` maps node ids to hosts.
+
+    No port clashes with a broker's listener, or with another controller on the same host.
+    """
     taken = {(broker.host, each.port) for broker in brokers for each in broker.listeners}
     ports = {}
     for controller, host in controllers.items():
@@ -223,7 +226,10 @@ def gone_keys(settings: Mapping[str, str]) -> set[str]:
 
 
 def successors(settings: Mapping[str, str]) -> dict[str, str]:
-    """Returns the replacements for those settings of an old broker that have another name or value on a KRaft node."""
+    """Returns the KRaft settings that replace some of an old broker's settings.
+
+    A setting needs a replacement if its name or its value is different on a KRaft node.
+    """
     found = {new: settings[old] for old, names in _RENAMED.items() if old in settings for new in names}
     if settings.get(authorizer.CLASS):
         found[authorizer.CLASS] = authorizer.successor(settings[authorizer.CLASS])
@@ -247,8 +253,7 @@ def _listener_settings(broker: OldBroker, quorum: Quorum) -> dict[str, str]:
 
 
 def login_settings(broker: OldBroker, listener_name: str, protocol: str) -> dict[str, str]:
-    """Returns the authentication settings for the controller listener, copied from the old broker's inter-broker
-    listener."""
+    """Returns the controller listener's authentication settings, copied from the old inter-broker listener."""
     prefix = f"listener.name.{listener_name.lower()}."
     if protocol != "SSL" and not protocol.startswith("SASL_"):
         return {}

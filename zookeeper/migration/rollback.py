@@ -1,7 +1,7 @@
 """Plans the znode changes that let the old brokers resume from the cluster's current state.
 
-All wanted znodes are built from the metadata and compared with the existing ones, so an interrupted rollback continues
-where it stopped. /controller, which locks old brokers out, is removed last.
+The desired znodes are built from the KRaft metadata and compared with the existing znodes. So an interrupted rollback
+continues where it stopped. /controller, which locks old brokers out, is removed last.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ ROOTS: Final = (
 class Rollback(NamedTuple):
     changes: list[Change]
     left_out: list[str]
-    """The paths of the znodes that are not written, because the old brokers' release does not support them."""
+    """The paths of the znodes that the rollback skips, because the old brokers' release does not support them."""
 
 
 def plan_rollback(tree: Tree, image: MetadataImage, last_epoch: int, secrets: Secrets) -> Rollback:
@@ -83,7 +83,7 @@ def plan_rollback(tree: Tree, image: MetadataImage, last_epoch: int, secrets: Se
 
 
 def describe_rollback(tree: Tree, image: MetadataImage, back: Rollback) -> Iterator[str]:
-    """Yields lines that describe the znode changes, and the remaining steps on the brokers' hosts."""
+    """Yields lines that describe a rollback's znode changes, and what the user must then do on the brokers' hosts."""
     now, before = image.topics.by_name.keys(), set(tree.children(TOPICS))
     yield f"topics       {len(now)}: {len(now - before)} new, {len(before - now)} deleted since"
     yield f"znodes       {len(back.changes)} to be changed"
@@ -114,7 +114,7 @@ def _nodes(tree: Tree, image: MetadataImage, last_epoch: int, secrets: Secrets) 
 
 
 def _removals(tree: Tree, wanted: dict[str, bytes]) -> Iterator[Change]:
-    """Yields the znodes to delete, each before its parent."""
+    """Yields the deletions of the metadata znodes that are not in `wanted`, each znode before its parent."""
     needed = {parent for path in wanted for parent in _parents(path)}
     for root in ROOTS:
         there = [path for path, _ in tree.below(root)]

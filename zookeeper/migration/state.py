@@ -1,8 +1,8 @@
 """Checks whether a cluster's state in ZooKeeper allows a migration or a rollback.
 
 After a migration, /controller is a persistent znode that Barnabas has written. An old broker that is started by mistake
-finds a controller and waits for it, instead of leading with stale metadata. Kafka's own migration locks its brokers out
-in the same way.
+then believes that a controller exists, and waits for it instead of leading with stale metadata. Kafka's own migration
+locks its brokers out in the same way.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ No broker may have this id, or that broker would consider itself the controller.
 def claim(snapshot: str, voters: Iterable[Voter] = ()) -> bytes:
     """Returns the data that a migration writes to /controller, to lock old brokers out.
 
-    The data records the name of the first metadata snapshot, and the `voters` of the new quorum.
+    The data records the name of the metadata snapshot that the migration wrote, and the `voters` of the new quorum.
     """
     controllers = ",".join(map(str, voters))
     return write_object(
@@ -58,7 +58,7 @@ def check_stopped(tree: Tree) -> None:
 
 
 def problem_with_running(tree: Tree) -> str | None:
-    """Returns a message about the running brokers and the remedy; None if none runs."""
+    """Returns an error message with a remedy if ZooKeeper shows that the old cluster is still running, else None."""
     running = tree.children(BROKERS)
     if running:
         addresses = ", ".join(f"{broker} ({_address(tree, broker)})" for broker in running)
@@ -84,7 +84,7 @@ def _address(tree: Tree, broker: str) -> str:
 
 
 def refuse_other_migration(tree: Tree) -> None:
-    """Raises MigrationError for a cluster that Kafka 3.4 to 3.9 is migrating itself, or has migrated."""
+    """Raises MigrationError if Apache Kafka's own KRaft migration (3.4 to 3.9) is in progress or has finished."""
     if MIGRATION not in tree:
         return
     state = read_object(tree, MIGRATION)

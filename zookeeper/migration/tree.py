@@ -9,9 +9,9 @@ from typing import NamedTuple
 class Znode(NamedTuple):
     data: bytes = b""
     version: int = 0
-    """The data version."""
+    """The znode's data version, which ZooKeeper increments at each write."""
     ephemeral_owner: int = 0
-    """The owning session of an ephemeral znode; 0 for a persistent one."""
+    """The id of the ZooKeeper session that owns an ephemeral znode; 0 for a persistent znode."""
     created_zxid: int = 0
     modified_ms: int = 0
 

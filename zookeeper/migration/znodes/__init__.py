@@ -1,4 +1,7 @@
-"""Parses and builds the znodes of Apache Kafka 2.1 to 3.9, with one module for each subject. Start with `topics.py`.
+"""Parses and builds the znodes of Apache Kafka 2.1 to 3.9, with one module for each kind of data.
 
-Nothing here does I/O. A rewritten znode keeps its unknown fields. Counterpart: kafka.zk.ZkData.
+Start with `topics.py`.
+
+Nothing here does I/O. When a znode is rewritten, any JSON fields that this package does not know are kept. Counterpart:
+kafka.zk.ZkData.
 """

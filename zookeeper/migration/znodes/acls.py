@@ -26,7 +26,10 @@ E = TypeVar("E", bound=IntEnum)
 
 
 def _words(values: Iterable[E]) -> dict[str, E]:
-    """Returns enum values by the names that ZooKeeper uses: DESCRIBE_CONFIGS is DescribeConfigs there."""
+    """Maps the names that ACL znodes use to the enum values.
+
+    For example, "DescribeConfigs" maps to DESCRIBE_CONFIGS.
+    """
     return {value.name.title().replace("_", ""): value for value in values}
 
 
@@ -34,7 +37,7 @@ RESOURCE_TYPES: Final = _words(ResourceType)
 KINDS: Final = [f"{root}/{name}" for root in ROOTS.values() for name in RESOURCE_TYPES]
 """The parent znodes of the ACL znodes, one for each pattern type and resource type.
 
-Brokers create them for the resource types that they know.
+A broker creates these znodes for all resource types that its release supports.
 """
 _OPERATIONS: Final = _words(Operation)
 _PERMISSIONS: Final = _words(Permission)

@@ -1,7 +1,8 @@
 """The dynamic settings of topics and brokers: {"version":1,"config":{"retention.ms":"1000"}} in /config/topics/NAME
 and /config/brokers/ID.
 
-Passwords of brokers are encrypted there with the broker's `password.encoder.secret`. Counterpart: ConfigEntityZNode.
+Passwords in a broker's settings are encrypted with the broker's `password.encoder.secret`. Counterpart:
+ConfigEntityZNode.
 
 An encrypted password has this form:
 
@@ -102,8 +103,7 @@ def config_nodes(
     secrets: Secrets,
     own_keys: Collection[str],
 ) -> Iterator[tuple[str, bytes]]:
-    """Yields (path, data) for the config znodes that a rollback writes: one for each of `topics`, and those of the
-    brokers.
+    """Yields (path, data) for the config znodes of topics and brokers that a rollback writes.
 
     Two things are kept from the existing znodes: all settings of brokers that are not in `brokers`, and settings that
     only ZooKeeper-mode Kafka knows. The Barnabas settings in `own_keys` are not written.

@@ -43,7 +43,7 @@ def unreadable(path: str, why: str) -> MigrationError:
 def integer(path: str, content: Mapping[str, Any], name: str, default: int | None = None) -> int:
     """Returns an integer field of a znode's JSON.
 
-    Older brokers sometimes wrote it as a string, which is accepted too.
+    Older brokers sometimes wrote such a field as a string, which is accepted too.
     """
     value = content.get(name, default)
     if isinstance(value, str) and re.fullmatch(r"-?[0-9]{1,19}", value, re.ASCII):

@@ -36,7 +36,10 @@ QUOTAS: Final = frozenset(
 
 
 def entities(tree: Tree) -> Iterator[tuple[str, QuotaEntity]]:
-    """Yields all znodes that may have quotas, with their entities."""
+    """Yields (path, quota entity) for each znode that may hold quotas.
+
+    An entity is a user, a client id, an IP address, or a pair of user and client id.
+    """
     for name in tree.children(USERS):
         path, user = f"{USERS}/{name}", (USER, from_path(name))
         yield path, (user,)

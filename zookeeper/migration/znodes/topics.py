@@ -108,8 +108,9 @@ def read_reassignments(tree: Tree) -> dict[TopicPartition, tuple[int, ...]]:
 def read_topics(tree: Tree, cluster_id: str, directory_of: Callable[[int], Uuid]) -> Iterator[TopicImage]:
     """Converts the topic znodes of a stopped cluster to KRaft topic images. Topics that are being deleted are left out.
 
-    In the result, no partition has a leader, so its next leader gets a new epoch. A topic without an id gets one that
-    is the same in every run. `directory_of` maps a broker id to the id of the log directory for its replicas.
+    In the result, no partition has a leader, so each partition's next leader gets a new epoch. A topic without an id
+    gets a derived id, which is the same in every run of the migration. `directory_of` maps a broker id to the id of the
+    log directory for its replicas.
     """
     deleted = set(tree.children(DELETED_TOPICS))
     reassignments = read_reassignments(tree)
@@ -159,8 +160,9 @@ def _registration(
 
 
 def topic_nodes(tree: Tree, topics: Sequence[TopicImage], controller_epoch: int) -> Iterator[tuple[str, bytes]]:
-    """Yields all znodes of the topics as (path, data), in the format version that the existing topic znodes use, so
-    that the old brokers can read them.
+    """Yields (path, data) for all znodes of the topics.
+
+    The data has the same format version as the existing topic znodes, so that the old brokers can read it.
     """
     version = max((read_object(tree, topic_path(name)).get("version", 1) for name in tree.children(TOPICS)), default=3)
     knows_reassignments = version >= FIRST_VERSION_WITH_REASSIGNMENTS
