@@ -1,7 +1,7 @@
 """The logger and the line format of the audit log, for nodes and schema registries.
 
-Each value in a line is quoted as a JSON string, unless it is a plain word. So a client cannot forge a field by choosing
-a clever name.
+Each value in a line is quoted as a JSON string, unless it is a plain word. So a client cannot forge a field by putting
+spaces or `=` into a name.
 """
 
 from __future__ import annotations

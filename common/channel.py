@@ -1,7 +1,7 @@
-"""The messages between a node and its child processes, and the child's end of their socket pair.
+"""The message format between a node and its child processes, and the functions with which a child uses the socket.
 
 A message has three parts. First comes a header with the message's length and its number of file descriptors. Then the
-descriptors follow in groups, each attached to one byte. The last part is a pickle.
+descriptors follow in groups, and each group is sent along with one byte of data. The last part is a pickle.
 
 Both ends are the same program under the same user, so they trust each other's pickles. The node's end is in
 `broker/environment/child_process.py`.
@@ -20,7 +20,7 @@ HEADER: Final = Struct(">II")
 DESCRIPTORS_PER_GROUP: Final = 128
 """The number of file descriptors passed in one socket message. Linux allows at most 253."""
 CHANNEL: Final = 0
-"""The file descriptor of the child's end of the socket pair: its standard input."""
+"""The file descriptor on which a child process talks to its parent node. This is the child's standard input."""
 
 _SEND_LOCK: Final = threading.Lock()
 

@@ -23,7 +23,10 @@ def escape_lines(text: str) -> str:
 
 
 def escape_surrogates(text: str) -> str:
-    """Escapes only the characters that UTF-8 cannot encode, such as the bytes of a file name in Latin-1."""
+    """Escapes only the characters that UTF-8 cannot encode, which are lone surrogates.
+
+    Python uses them for the undecodable bytes in a file name, for example if the name is in Latin-1.
+    """
     return text.encode(errors="backslashreplace").decode()
 
 

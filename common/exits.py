@@ -11,11 +11,14 @@ FAILED: Final = 1
 UNUSABLE: Final = 2
 """The exit code for an invalid command line or configuration."""
 SIGNALLED: Final = 128
-"""The base of the exit code after a signal: the signal's number is added to it, as in shells."""
+"""The base of the exit code for a process that a signal has ended. As in shells, the signal's number is added."""
 
 
 def unusable(what: str, why: object) -> int:
-    """Prints on standard error why some input is invalid, and returns the exit code `UNUSABLE`."""
+    """Prints an error about invalid input on standard error, and returns the exit code `UNUSABLE`.
+
+    `what` is the first line of the message, and `why` gives the details.
+    """
     from common.escaping import escape_lines
 
     sys.stderr.write("\n  ".join([f"barnabas: {what}:", *escape_lines(str(why)).split("\n")]) + "\n")

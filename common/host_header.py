@@ -22,9 +22,9 @@ def host_name(authority: str) -> str | None:
 
 
 def is_own(name: str, names: Collection[str]) -> bool:
-    """Whether the host name from a Host header is safe to accept, because DNS rebinding cannot produce it.
+    """Whether the host name from a Host header is safe to accept.
 
-    That is the case for the configured `names`, for localhost, and for IP addresses.
+    The configured `names`, localhost and IP addresses are safe, because a DNS rebinding attack cannot use them.
     """
     if name in names or name == "localhost" or name.endswith(".localhost"):
         return True

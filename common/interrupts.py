@@ -1,7 +1,8 @@
-"""Makes Ctrl-C end a command at once, with the shells' exit code 130.
+"""Makes Ctrl-C end a command at once, with exit code 130, as shells expect.
 
-No KeyboardInterrupt is raised, for two reasons. It crashes an extension module that is initializing. And if it is
-raised in a callback, Python only prints it and continues. A command that needs to clean up uses `cleanup_on_interrupt`.
+No KeyboardInterrupt is raised, for two reasons. The exception crashes an extension module that is initializing. And if
+the exception is raised in a callback, Python only prints it and continues. A command that needs to clean up uses
+`cleanup_on_interrupt`.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ _steps: Final[list[Callable[[], object]]] = []
 def end_at_ctrl_c() -> None:
     """Installs a handler that makes Ctrl-C exit the process.
 
-    Call it once before a command starts. If the parent process ignores Ctrl-C, it stays ignored.
+    Call it once before a command starts. If the process was started with SIGINT ignored, the signal stays ignored.
     """
     if signal.getsignal(signal.SIGINT) is not signal.SIG_IGN:
         signal.signal(signal.SIGINT, _end)

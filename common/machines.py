@@ -17,9 +17,9 @@ Machine: TypeAlias = str | int
 def find_machines(hosts: Mapping[int, str | None]) -> dict[int, Machine]:
     """Returns the machine of each node, by node id.
 
-    `hosts` has the host name of each node's inter-broker listener, or None if it is unknown. Nodes with the same host
-    name share a machine. But if all nodes have the same host name, as in a test or behind one proxy, each node counts
-    as its own machine.
+    `hosts` has the host name of each node's inter-broker listener, or None if the host is unknown. Nodes with the same
+    host name share a machine. But if all nodes have the same host name, as in a test or behind one proxy, each node
+    counts as its own machine.
     """
     names = {node: host.lower().removesuffix(".") for node, host in hosts.items() if host}
     are_all_equal = len(set(names.values())) < 2
@@ -80,8 +80,9 @@ class Topology:
         return Overlap(machines, racks)
 
     def keeps_spread(self, replicas: Iterable[int], source: int, target: int) -> bool:
-        """Whether moving a replica from broker `source` to `target` keeps the replicas spread at least as well over
-        machines and racks.
+        """Whether a partition's replicas stay at least as well spread if one moves from broker `source` to `target`.
+
+        The spread over both machines and racks counts.
         """
         if self._is_flat:
             return True
@@ -90,8 +91,9 @@ class Topology:
         return joins <= leaves and (leaves.racks > 0 or joins.racks == 0)
 
     def find_better_moves(self, replicas: Sequence[int], targets: Iterable[int]) -> list[tuple[int, int]]:
-        """Returns each move of one replica, as (source broker, target broker), that would improve the spread over
-        machines and racks.
+        """Returns the replica moves that would spread a partition's replicas better over machines and racks.
+
+        Each move relocates one replica, and is given as (source broker, target broker).
         """
         if not any(self.measure_overlap(replicas)):
             return []

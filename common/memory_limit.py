@@ -14,7 +14,8 @@ from typing import Final
 REFRESH_S: Final = 5
 """How long the memory limit is cached, in seconds of real time.
 
-The simulator's clock is not used. It runs so fast that the limit would be read thousands of times per real second.
+The simulator's clock is not used, because it runs so fast that the limit would be read thousands of times per real
+second.
 """
 
 
@@ -22,7 +23,8 @@ def find_memory_limit(root: Path = Path("/")) -> int:
     """Returns the memory that this process may use, in bytes.
 
     This is the machine's memory, or the cgroup limit of a container or service if that is lower. The limit can change
-    while the process runs. It is read from in-memory files of the kernel, so this never waits for a disk.
+    while the process runs. The limit is read from the kernel's in-memory files, so this function never waits for a
+    disk.
     """
     return _read_limit(root, int(time.monotonic() // REFRESH_S))
 

@@ -1,4 +1,4 @@
-"""How this program is installed, and how to add optional packages to it."""
+"""Detects how Barnabas is installed, and builds the command that adds an optional Python package."""
 
 from __future__ import annotations
 

@@ -2,7 +2,7 @@
 
 Callers report an error on every failed attempt, and resolve it on success. An error is first logged after it has lasted
 for some seconds, so a quick restart of a peer logs nothing. It is then logged once a minute, and once more when it is
-resolved. An error that is no longer reported expires.
+resolved. If callers stop reporting an error without resolving it, the error is forgotten after a while.
 """
 
 from __future__ import annotations
@@ -58,8 +58,9 @@ class PeerErrorLog:
     ) -> None:
         """Records an ongoing error with a peer, and logs it if a log message is due.
 
-        `subject` and `cause` together form a sentence, such as "controller 2 at host:9093" and "cannot be reached". A
-        changed `cause` is logged without waiting for the one-minute interval, but a changed `detail` is not.
+        `subject` and `cause` together form a sentence, such as "controller 2 at host:9093" and "cannot be reached". An
+        ongoing error is normally logged once a minute. A changed `cause` is logged sooner, but a changed `detail` is
+        not.
 
         By default, an error's duration counts from the first report with its `key`. If unrelated errors share a key,
         pass the real duration as `lasted_s`. Otherwise several brief errors would look like one long error.

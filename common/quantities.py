@@ -1,6 +1,6 @@
 """Parses and formats sizes, durations and timestamps.
 
-The parsers are argparse types, whose errors name the accepted forms.
+The parsers can be used as `type=` in argparse. Their error messages list the accepted formats.
 """
 
 from __future__ import annotations
@@ -84,8 +84,10 @@ def parse_duration(text: str) -> float:
 
 
 def parse_timestamp(text: str) -> int:
-    """Returns milliseconds since 1970 from a date, a date and time, an age such as 2h, or @MILLISECONDS. The default
-    time zone is the local one."""
+    """Parses a date, a date and time, an age such as 2h, or @MILLISECONDS into milliseconds since 1970.
+
+    The default time zone is the local one.
+    """
     from datetime import datetime
 
     text = text.strip()

@@ -16,8 +16,8 @@ READS_AT_ONCE: Final = 16
 def read_ahead(read: Callable[[K], T], keys: Iterable[K], at_once: int = READS_AT_ONCE) -> Iterator[T]:
     """Yields `read(key)` for each key in order, while up to `at_once` reads run on threads.
 
-    Unlike `Executor.map`, it keeps at most `at_once` results in memory. It also starts no further read once it has
-    raised an error.
+    Unlike `Executor.map`, it keeps at most `at_once` results in memory. After a read has raised an error to the caller,
+    no further read is started.
     """
     if at_once == 1:
         yield from map(read, keys)

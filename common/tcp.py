@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from http.client import HTTPConnection
 
 NEXT_ADDRESS_S: Final = 0.25
-"""How long an attempt runs alone, before the host's next address is tried too."""
+"""How long a connection attempt runs before a second attempt, to the host's next address, is started in parallel."""
 _WAIT_S_MAX: Final = 86_400
 """The longest timeout, in seconds, that this module passes to a selector, because selectors reject huge timeouts.
 
@@ -29,7 +29,10 @@ A connection attempt is never cut short by this limit, since the kernel gives up
 
 
 def open_connection(address: tuple[str, int], timeout_s: Callable[[], float]) -> socket.socket:
-    """Returns a connection to the first address of the host that accepts one. `timeout_s` returns the time left."""
+    """Connects to a host, using the first of its IP addresses that accepts the connection.
+
+    `timeout_s` is a function that returns the number of seconds left.
+    """
     host, port = address
     # Passing bytes avoids loading the IDNA tables.
     name = host.encode("ascii") if host.isascii() else host

@@ -12,7 +12,10 @@ TCP_INFO_FIELDS: Final = struct.Struct("=68xI48xQ20xI8xQQQ44xI")
 tcpi_busy_time, tcpi_rwnd_limited and tcpi_snd_wnd.
 """
 _SIZE_MIN: Final = 184
-"""The smallest usable size of `struct tcp_info`. It excludes tcpi_snd_wnd, which Linux before 5.4 lacks."""
+"""The smallest size of `struct tcp_info` that is accepted.
+
+This size excludes the field tcpi_snd_wnd, which Linux before 5.4 lacks.
+"""
 _NO_ROUND_TRIP: Final = 0xFFFF_FFFF
 
 

@@ -1,6 +1,6 @@
 """The only place that defines Barnabas's version.
 
-A build that is not from a release tag appends its commit here (hatch_build.py).
+In a build that is not from a release tag, hatch_build.py appends the commit id to the version in this file.
 """
 
 __version__ = "0.8.0.dev0"

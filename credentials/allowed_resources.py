@@ -32,19 +32,22 @@ Fetch = Callable[[], bytes]
 NewContext = Callable[[], ssl.SSLContext]
 """A function that creates a TLS context, or raises CredentialsError.
 
-It is called for each connection, since certificates may have changed.
+The function is called for each HTTPS connection, since certificates may have changed.
 """
 
 
 def check_url(name: str, url: str, properties: Mapping[str, str]) -> None:
-    """Raises CredentialsError unless the property's URL is allowed. URLs are compared as exact text."""
+    """Raises CredentialsError unless `url`, the value of the property `name`, is on the allow-list.
+
+    URLs are compared as exact text.
+    """
     if urlsplit(url).scheme not in ("https", "http", "file"):
         raise CredentialsError(f"{name} = {url}: must begin with https://, http:// or file:///")
     _check(name, url, ALLOWED_URLS, properties)
 
 
 def check_file(name: str, path: str, properties: Mapping[str, str]) -> None:
-    """Raises CredentialsError unless the property's file is allowed."""
+    """Raises CredentialsError unless the file `path`, the value of the property `name`, is on the allow-list."""
     _check(name, path, ALLOWED_FILES, properties)
 
 

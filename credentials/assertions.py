@@ -1,7 +1,7 @@
-"""Creates JWT assertions, which a client signs with its own key and exchanges for a bearer token at the issuer.
+"""Creates JWT assertions, which a client signs with its own key and sends to an OAuth issuer to get a bearer token.
 
-An assertion is built from a template, the claims in `sasl.oauthbearer.assertion.claim.*` and the times, or is read from
-a file. Counterpart: JwtBearerJwtRetriever and its AssertionCreators (KIP-1139, RFC 7523).
+An assertion is either read from a file, or built from a template, the claims in `sasl.oauthbearer.assertion.claim.*`,
+and the current time. Counterpart: JwtBearerJwtRetriever and its AssertionCreators (KIP-1139, RFC 7523).
 """
 
 from __future__ import annotations

@@ -5,7 +5,7 @@
     without it                             build it from the login module's unsecuredLogin... options
 
 A token is refreshed after a fraction of its lifetime (`sasl.login.refresh.window.factor`), and if the refresh fails,
-the old token is used until it expires. A refresh may block, so a node runs it off the event loop.
+the old token is used until it expires. A refresh may block, so a node refreshes tokens on a worker thread.
 
 Counterpart: DefaultJwtRetriever, ClientCredentialsJwtRetriever, FileJwtRetriever,
 OAuthBearerUnsecuredLoginCallbackHandler (KIP-255, KIP-768).
@@ -60,7 +60,7 @@ _EXTENSION: Final = "Extension_"
 class BearerToken(NamedTuple):
     text: str
     renew_ms: float
-    """The wall-clock time at which a refresh is due."""
+    """The wall-clock time at which the token should be refreshed."""
     expires_ms: float
 
     def __repr__(self) -> str:
@@ -105,11 +105,11 @@ class BearerSource:
 
     @property
     def expires_ms(self) -> float:
-        """The wall-clock time at which the last token expires."""
+        """The wall-clock time at which the most recently obtained token expires."""
         return 0.0 if self._token is None else self._token.expires_ms
 
     def token(self) -> str:
-        """Returns a valid bearer token, refreshing it if that is due, which may block.
+        """Returns a valid bearer token. If the token is due for a refresh, the call may block.
 
         Raises AuthenticationError if no valid token can be obtained.
         """
@@ -124,7 +124,7 @@ class BearerSource:
     def _read(self, text: str) -> BearerToken:
         """Parses a JWT for its expiry time.
 
-        Raises ValueError if it is malformed or expired; the message never contains the token.
+        Raises ValueError if the token is malformed or expired. The error message never contains the token.
         """
         try:
             body = text.split(".")[1]

@@ -1,7 +1,7 @@
 """Reads the subject, issuer, alternative names and validity of a certificate.
 
-Python exposes these only for a peer's certificate. They are a few fields at known positions, so they are parsed from
-the DER.
+Python's `ssl` exposes these fields only for a peer's certificate. The fields are few and at known positions, so this
+module parses them from the DER encoding.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""Sets the list of accepted CAs that a TLS listener sends to clients. Clients use it to choose their certificate.
+"""Sets the list of accepted CAs that a TLS listener sends to clients. Clients use the list to choose their certificate.
 
-Python does not expose the OpenSSL function for this, so it is called directly in the library that `ssl` is linked with.
-If Python has a statically linked OpenSSL, as uv's builds do, the function cannot be found. No list is sent then, and
-clients present their first certificate. Counterpart: X509TrustManager.getAcceptedIssuers.
+Python does not expose the OpenSSL function for this, so the function is called directly in the library that `ssl` is
+linked with. If Python has a statically linked OpenSSL, as uv's builds do, the function cannot be found. No list is sent
+then, and clients present their first certificate. Counterpart: X509TrustManager.getAcceptedIssuers.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from credentials.der import element
 _NEWEST: Final = (3, 15)
 """The newest Python release whose SSLContext layout is known.
 
-This module relies on that C struct beginning with the pointer to OpenSSL's context.
+This module assumes that the C struct of an SSLContext begins with the pointer to OpenSSL's context.
 """
 NAMES_BYTES_MAX: Final = 30_000
 """The largest total size of CA names that a listener sends. Java clients reject handshake messages above 32 KB."""

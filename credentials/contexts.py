@@ -1,7 +1,7 @@
 """Builds TLS contexts from the `ssl.*` properties.
 
-OpenSSL reads keys only from files. So a key from any other source is written to an anonymous file first, which is in
-memory if the system supports that. Counterpart: DefaultSslEngineFactory.
+OpenSSL reads keys only from files. So a key from any other source is written to an anonymous file first. That file is
+kept in memory if the operating system supports it. Counterpart: DefaultSslEngineFactory.
 """
 
 from __future__ import annotations
@@ -86,9 +86,9 @@ def https_context(
 ) -> ssl.SSLContext:
     """Returns a TLS context for HTTPS requests, from the `ssl.*` properties in `own`.
 
-    If `own` sets no key store or no trust store, the `javax.net.ssl.*` properties in `system` supply it. Without any
-    trust store, the system's CAs are trusted. The certificates in `more_trusted` are always trusted too. Raises
-    CredentialsError.
+    If `own` sets no key store or no trust store, the `javax.net.ssl.*` properties in `system` supply the missing store.
+    Without any trust store, the system's CAs are trusted. The certificates in `more_trusted` are always trusted too.
+    Raises CredentialsError.
     """
     properties = dict(own)
     for store in (KEYSTORE, TRUSTSTORE):
@@ -227,8 +227,8 @@ def _trust(context: ssl.SSLContext, certificates: list[str] | None) -> None:
 def ciphers_of(suites: Sequence[str]) -> tuple[list[str], bool]:
     """Translates Java's (IANA's) cipher suite names to OpenSSL's.
 
-    Returns OpenSSL's names of the suites for TLS 1.2 and earlier, and whether any of the suites is for TLS 1.3. Suites
-    that OpenSSL lacks or this system forbids are omitted.
+    Returns OpenSSL's names of the suites for TLS 1.2 and earlier, and whether any of the suites is for TLS 1.3. A suite
+    is omitted if OpenSSL does not support it, or if this system forbids it.
     """
     known = _available_ciphers()
     older = [_openssl_name(suite) for suite in suites if suite not in _OF_TLS_1_3]

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 
 class CredentialsError(Exception):
-    """Keys, certificates or other security settings are unusable. The message names the configuration key."""
+    """Raised if keys, certificates or other security settings are unusable. The message names the property."""
 
 
 class AuthenticationError(ConnectionError):
-    """One side rejected the other's identity."""
+    """Raised if one side of a connection rejects the other side's identity."""
 
 
 class HandshakeError(AuthenticationError):

@@ -1,8 +1,9 @@
 """The client side of the SASL mechanisms: pure state machines, one per connection.
 
 `respond` takes the server's message (b"" at first) and returns the next one to send. A result of None means that the
-exchange is complete. If the mechanism also authenticates the server, that has then succeeded too. Counterparts:
-SaslClientAuthenticator, ScramSaslClient, OAuthBearerSaslClient, com.sun.security.sasl.PlainClient.
+exchange is complete. If the mechanism also authenticates the server, None also means that the server's identity has
+been verified. Counterparts: SaslClientAuthenticator, ScramSaslClient, OAuthBearerSaslClient,
+com.sun.security.sasl.PlainClient.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ class PlainClient:
 
 
 class ScramLogin:
-    """A SCRAM user's name and password. It caches the last salted password, because deriving one takes milliseconds."""
+    """A SCRAM user's name and password. It caches the last salted password, because deriving it takes milliseconds."""
 
     def __init__(self, mechanism: ScramMechanism, name: str, password: str, *, is_token: bool = False) -> None:
         """Stores a SCRAM user's credentials.
@@ -90,7 +91,7 @@ class ScramClient:
 
 
 class BearerClient:
-    """The client side of OAUTHBEARER, for a given token."""
+    """The client side of one OAUTHBEARER exchange, which logs in with a given token."""
 
     mechanism = "OAUTHBEARER"
 

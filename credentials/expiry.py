@@ -1,4 +1,4 @@
-"""Finds out when the certificates in a key store and a trust store expire, and which CAs a key depends on."""
+"""Finds out when the certificates in a key store and a trust store expire, and which CAs have signed them."""
 
 from __future__ import annotations
 
@@ -17,16 +17,16 @@ class Expiry(NamedTuple):
     lifetime_ms: int | None = None
     """The length of the certificate's validity period, or None for a CA certificate.
 
-    It is needed only for the key store's own certificate, which may be renewed automatically.
+    The length is needed only for the key store's own certificate, which may be renewed automatically.
     """
 
 
 def find_expiries(stores: Stores) -> tuple[Expiry, ...]:
-    """Returns when the key's certificate expires, and the earliest expiry among the CAs that it depends on.
+    """Returns when the key store's certificate expires, and when the first of the required CA certificates expires.
 
-    A trust store often holds expired CAs that nobody uses, or both the old and the renewed certificate of a CA. These
-    must not cause a warning. So for each issuer in the key's chain, only its newest certificate counts. Of the trust
-    store as a whole, only the certificate that expires last counts.
+    A trust store often holds expired CAs that nobody uses, or both the old and the renewed certificate of a CA. Such
+    certificates must not cause a warning. So for each issuer in the key's chain, only that issuer's newest certificate
+    counts. The trust store as a whole counts as valid until its last certificate expires.
     """
     return _find_expiries(tuple(stores.key.certificates if stores.key else ()), tuple(stores.trusted or ()))
 

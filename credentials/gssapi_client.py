@@ -1,7 +1,7 @@
 """The client side of GSSAPI: gets a Kerberos ticket for a host's service.
 
-The ticket comes from a keytab, or from the cache that `kinit` fills. Getting one may block, so a node creates exchanges
-off the event loop. Counterparts: KerberosLogin, SaslClientAuthenticator (RFC 4752).
+The ticket comes from a keytab, or from the cache that `kinit` fills. Getting a ticket may block, so a node starts
+GSSAPI logins on a worker thread. Counterparts: KerberosLogin, SaslClientAuthenticator (RFC 4752).
 """
 
 from __future__ import annotations

@@ -22,7 +22,7 @@ _CAUSES: Final = {
 
 
 _UNKNOWN_SIGNER: Final = frozenset({18, 19, 20, 21})
-"""OpenSSL's codes for a chain that leads to no trusted certificate."""
+"""OpenSSL's error codes for a certificate chain that leads to no trusted certificate."""
 
 
 def describe_handshake_error(error: ssl.SSLError, *, is_server: bool) -> str:

@@ -21,7 +21,7 @@ from credentials.stores import KeyEntry
 _DNS_NAME: Final = 0x82
 _IP_ADDRESS: Final = 0x87
 _IS_ANOTHER: Final = 62
-"""OpenSSL's code for a host name mismatch."""
+"""OpenSSL's error code for a host name mismatch."""
 
 
 class ClientContext(ssl.SSLContext):

@@ -1,8 +1,8 @@
 """Decides which certificates to trust in HTTPS requests to an OAuth token issuer.
 
-As in Apache Kafka, the login module's `ssl.*` options decide. If there are none, the system's CAs are trusted, and so
-are the CAs in `ssl.truststore.*`, which often sign a company's own issuer. Counterpart:
-JaasOptionsUtils.createSSLSocketFactory.
+As in Apache Kafka, the login module's `ssl.*` options determine the trusted certificates. If there are no such options,
+the system's CAs are trusted. The CAs in `ssl.truststore.*` are then trusted too, because they often sign the
+certificate of a company's own token issuer. Counterpart: JaasOptionsUtils.createSSLSocketFactory.
 """
 
 from __future__ import annotations

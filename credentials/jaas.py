@@ -72,7 +72,7 @@ def parse_property(text: str) -> LoginModule:
 def text_of_file(data: bytes) -> str:
     """Decodes the bytes of a JAAS file.
 
-    Java reads only UTF-8, but this also accepts other encodings in which people save such files.
+    Java reads only UTF-8, but this function also accepts other encodings that text editors use.
     """
     if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         return data.decode("utf-16", "replace")
@@ -83,7 +83,7 @@ def text_of_file(data: bytes) -> str:
 
 
 def as_property(module: LoginModule) -> str:
-    """Formats a login module as a value of `sasl.jaas.config`. This is the inverse of `parse_property`."""
+    """Formats a login module as a value of `sasl.jaas.config`. This function is the inverse of `parse_property`."""
     options = (f' {key}="{_IN_QUOTES.sub(_escape, value)}"' for key, value in module.options.items())
     return f"{module.name} required{''.join(options)};"
 

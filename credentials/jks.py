@@ -22,7 +22,7 @@ _TRUSTED: Final = 2
 
 
 class JksError(ValueError):
-    """The store is damaged, or its password is wrong."""
+    """Raised if a JKS key store is damaged, or its password is wrong."""
 
 
 class JksKey(NamedTuple):
@@ -38,9 +38,9 @@ class JksStore(NamedTuple):
 
 
 def read_jks(content: bytes, password: str | None) -> JksStore:
-    """Returns the keys and the DER certificates of a store.
+    """Returns the keys and the DER certificates of a JKS key store.
 
-    Without a password, its integrity is not verified. Raises JksError.
+    If `password` is None, the store's integrity is not verified. Raises JksError.
     """
     if password is not None:
         digest = hashlib.sha1(_encode_password(password) + _WHITENER + content[:-_DIGEST_BYTES]).digest()

@@ -9,7 +9,7 @@ from common.packages import install_command
 from credentials.errors import CredentialsError
 
 NO_LAYER: Final = b"\x01\x00\x00\x00"
-"""The SASL GSSAPI message that selects no security layer, sent after the tickets are exchanged."""
+"""The SASL GSSAPI message that selects "no security layer". It is sent after the tickets have been exchanged."""
 
 
 def library() -> Any:

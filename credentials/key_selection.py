@@ -1,8 +1,8 @@
 """Chooses among a client's TLS keys according to the server's CertificateRequest.
 
-Java goes through the key algorithms in the server's order. For each algorithm, it looks for the first key whose
-certificate was issued by a CA that the server has named. Counterpart: SunX509KeyManagerImpl.chooseClientAlias; RFC
-8446, 4.3.2, and RFC 5246, 7.4.4.
+The choice follows Java, which goes through the key algorithms in the server's order. For each algorithm, Java looks for
+the first key whose certificate was issued by a CA that the server has named. Counterpart:
+SunX509KeyManagerImpl.chooseClientAlias; RFC 8446, 4.3.2, and RFC 5246, 7.4.4.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _ALGORITHMS: Final = {
     0x0807: bytes.fromhex("2b6570"),
     0x0808: bytes.fromhex("2b6571"),
 }
-"""The key algorithm of each signature scheme."""
+"""Maps the code of each TLS signature scheme to the key algorithm that it needs, such as RSA."""
 
 
 class CertificateRequest(NamedTuple):

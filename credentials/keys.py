@@ -12,9 +12,9 @@ STORE_KEYS: Final = (
 SYSTEM_STORE_KEYS: Final = tuple(
     f"javax.net.ssl.{store}{each}" for store in ("trustStore", "keyStore") for each in ("", "Password", "Type")
 )
-"""The names of Java's system properties for key and trust stores.
+"""The names of Java's system properties for key stores and trust stores.
 
-They apply only if the `ssl.*` properties do not set that store.
+The properties for a store apply only if the `ssl.*` properties do not configure that store.
 """
 _OF_ASSERTIONS: Final = (
     *("algorithm", "file", "template.file", "private.key.file", "private.key.passphrase"),

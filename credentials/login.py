@@ -1,4 +1,4 @@
-"""A SASL login as a generator of requests, shared by inter-node connections and the blocking client.
+"""The request sequence of a SASL login, without I/O. Both inter-node connections and the blocking client use it.
 
 Counterpart: SaslClientAuthenticator, from its handshake on.
 """

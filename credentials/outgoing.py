@@ -1,7 +1,7 @@
 """The TLS and SASL credentials for outgoing connections.
 
-A node has one `Outgoing` for each kind of listener that it connects to, and a command has just one. A node updates
-these objects when keys or certificates change; open connections are not affected.
+A node has one `Outgoing` for each kind of listener that it connects to. A command-line tool has just one. A node
+updates these objects when keys or certificates change; open connections are not affected.
 """
 
 from __future__ import annotations
@@ -59,9 +59,9 @@ class Outgoing:
     ) -> None:
         """Prepares the credentials for a security protocol. Raises CredentialsError if the properties are unusable.
 
-        `login`, if given, replaces the SASL login that the properties describe. `run` moves blocking work off an event
-        loop. Pass `stores` if the key and trust stores have already been read. `now_ms` is the clock by which a
-        currently valid key is preferred over an expired one.
+        `login`, if given, replaces the SASL login that the properties describe. `run` runs blocking work on a thread,
+        for callers on an event loop. Pass `stores` if the key and trust stores have already been read. `now_ms` gives
+        the current time, which is needed to prefer a valid key over an expired one.
         """
         self.protocol = protocol
         self._read = read
@@ -88,7 +88,7 @@ class Outgoing:
         return find_expiries(self._initial_stores)
 
     def prepared(self, properties: Properties, stores: Stores | None = None) -> ssl.SSLContext | None:
-        """Builds a TLS context from new properties, which `adopt` can then put into use.
+        """Builds a TLS context from new properties. Pass the result to `adopt` to start using it.
 
         Returns None if the protocol has no TLS.
 
@@ -102,7 +102,7 @@ class Outgoing:
         return client_context(properties, stores or read_stores(properties, self._read, self._now_ms))
 
     def adopt(self, context: ssl.SSLContext | None) -> None:
-        """Switches to new credentials. Open connections keep the old ones."""
+        """Uses the TLS context from `prepared` for all new connections. Open connections keep the old context."""
         self._context = context
 
     def with_login(self, login: Login | None) -> Outgoing:
@@ -116,7 +116,7 @@ class Outgoing:
         return self._context
 
     def sasl(self, host: str) -> SaslClient | None:
-        """Returns a new SASL exchange for the host; None without SASL.
+        """Returns the client side of a new SASL exchange with `host`, or None if the protocol has no SASL.
 
         May block. Raises AuthenticationError.
         """

@@ -1,7 +1,7 @@
 """Parses PEM certificates and private keys from a file or a property.
 
-Properties often lack line breaks, because `.properties` files join lines. Kafka accepts that and OpenSSL does not, so
-entries are reformatted. Counterpart: DefaultSslEngineFactory.PemParser.
+PEM text in a property often lacks line breaks, because `.properties` files join continued lines. Kafka accepts such
+text but OpenSSL does not, so this module restores the line breaks. Counterpart: DefaultSslEngineFactory.PemParser.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ def entries(text: str, kind: str) -> list[str]:
 
 
 def written(name: str, content: bytes) -> str:
-    """Returns the PEM entry for DER content."""
+    """Encodes the DER bytes `content` as a PEM entry with the label `name`."""
     return _format_entry(name, base64.b64encode(content).decode())
 
 

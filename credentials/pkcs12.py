@@ -1,7 +1,7 @@
 """Reads PKCS 12 stores, the default of `keytool` since Java 9, even for files named .jks.
 
-The `cryptography` package returns only one key per store. Any further keys are parsed here: each is a PKCS 8 bag with
-an alias. Counterpart: sun.security.pkcs12.PKCS12KeyStore.
+The `cryptography` package returns only one key per store. Any further keys are parsed here: each is stored as PKCS 8 in
+a container called a *bag*, together with its alias. Counterpart: sun.security.pkcs12.PKCS12KeyStore.
 """
 
 from __future__ import annotations
@@ -19,12 +19,12 @@ if TYPE_CHECKING:
 
 _DATA: Final = bytes.fromhex("2a864886f70d010701")
 _KEY_BAGS: Final = frozenset(bytes.fromhex(f"2a864886f70d010c0a01{last}") for last in ("01", "02"))
-"""The bag types of unencrypted and encrypted keys."""
+"""The object identifiers that mark a PKCS 12 entry (a bag) as an unencrypted or an encrypted key."""
 _FRIENDLY_NAME: Final = bytes.fromhex("2a864886f70d010914")
 
 
 class Pkcs12Error(ValueError):
-    """The store cannot be read."""
+    """Raised if a PKCS 12 store cannot be read."""
 
 
 class Pkcs12Key(NamedTuple):
@@ -39,7 +39,7 @@ class Pkcs12Key(NamedTuple):
 
 
 class Pkcs12Store(NamedTuple):
-    """The contents of a store, in DER form."""
+    """The contents of a PKCS 12 store, in DER form."""
 
     keys: list[Pkcs12Key]
     trusted: list[bytes]
@@ -48,7 +48,7 @@ class Pkcs12Store(NamedTuple):
 def read_pkcs12(content: bytes, password: str | None) -> Pkcs12Store:
     """Reads the keys and trusted certificates of a PKCS 12 store.
 
-    Raises Pkcs12Error if it is damaged or the password is wrong.
+    Raises Pkcs12Error if the store is damaged or the password is wrong.
     """
     from cryptography.hazmat.primitives.serialization import load_der_private_key
     from cryptography.hazmat.primitives.serialization.pkcs12 import load_pkcs12
@@ -77,7 +77,7 @@ def read_pkcs12(content: bytes, password: str | None) -> Pkcs12Store:
 
 
 def _key_bags(content: bytes) -> list[tuple[str, bytes]]:
-    """Returns the alias and the encoded key of each key bag in a PKCS 12 store.
+    """Returns (alias, encoded key) for each private key in a PKCS 12 store.
 
     Sections of the store that are encrypted as a whole are skipped, because they hold certificates and not keys.
     """
@@ -105,7 +105,7 @@ def _name_of(attributes: list[tuple[int, bytes]]) -> str:
 
 
 def _with_chain(name: str, key: PrivateKeyTypes, certificates: list[PKCS12Certificate]) -> Pkcs12Key:
-    """Returns a key with its certificate chain."""
+    """Returns a private key together with its certificate chain, which is picked from `certificates`."""
     from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
     public = key.public_key()

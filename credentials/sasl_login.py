@@ -1,4 +1,4 @@
-"""A SASL login: a mechanism and its credentials. It creates a separate SASL exchange for each connection.
+"""A SASL login: a mechanism and its credentials. A login creates a separate SASL exchange for each connection.
 
 Counterparts: LoginManager, SaslClientAuthenticator.createSaslClient, SaslClientCallbackHandler.
 """
@@ -63,9 +63,9 @@ class NoLogin:
 
 
 class SaslLogin:
-    """A configured SASL mechanism with its credentials, which creates an exchange for each connection.
+    """A configured SASL mechanism with its credentials.
 
-    It implements `Login`.
+    This implementation of `Login` creates a new SASL exchange for each connection.
     """
 
     def __init__(

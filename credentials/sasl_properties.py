@@ -1,8 +1,9 @@
 """Looks up the `sasl.*` properties and the login module of a listener or a client, by mechanism.
 
-A listener's property with the mechanism as a prefix (`plain.sasl.jaas.config`) takes precedence. If no property has a
-login module, the JAAS file of `java.security.auth.login.config` is used: the context `NAME.KafkaServer` or
-`KafkaServer` for a listener, `KafkaClient` for a client. Counterparts: JaasContext, ConfigurationUtils.
+A listener's property with the mechanism as a prefix (`plain.sasl.jaas.config`) overrides the same property without that
+prefix. If no property has a login module, the JAAS file of `java.security.auth.login.config` is used. From that file, a
+listener uses the context `NAME.KafkaServer` or `KafkaServer`, and a client uses `KafkaClient`. Counterparts:
+JaasContext, ConfigurationUtils.
 """
 
 from __future__ import annotations
@@ -28,7 +29,10 @@ JAAS: Final = "sasl.jaas.config"
 JAAS_FILE: Final = "java.security.auth.login.config"
 ALLOWED_MODULES: Final = "org.apache.kafka.allowed.login.modules"
 DISALLOWED_MODULES: Final = "org.apache.kafka.disallowed.login.modules"
-"""The property that lists forbidden login modules. As in Kafka, it applies only if the allow-list is not set."""
+"""The property that lists forbidden login modules.
+
+As in Kafka, it applies only if no list of allowed modules is set.
+"""
 
 
 class SaslProperties:

@@ -38,7 +38,7 @@ Now = Callable[[], int]
 
 
 class KeyEntry(NamedTuple):
-    """A private key with its certificate, followed by the rest of the chain."""
+    """A private key with its certificate chain. The key's own certificate comes first."""
 
     key: str
     password: str | None
@@ -53,9 +53,10 @@ class Stores(NamedTuple):
     trusted: list[str] | None
     """The trusted certificates in PEM, or None to trust the system's CAs."""
     other_keys: Sequence[KeyEntry] = ()
-    """The key store's other keys.
+    """The key store's keys other than `key`.
 
-    A client presents one of them instead of `key` if the server asks for a certificate from that key's CA.
+    A client presents one of these keys instead of `key` if the server asks for a certificate from the CA that signed
+    it.
     """
 
 
@@ -73,7 +74,7 @@ def system_store(store: str, properties: Properties, read: ReadFile) -> dict[str
 
     `store` selects the key store or the trust store.
 
-    As in Java, a file that cannot be read counts as not set.
+    As in Java, a file that cannot be read is treated as if the store were not configured.
     """
     name = "javax.net.ssl.keyStore" if store == KEYSTORE else "javax.net.ssl.trustStore"
     location = properties.get(name, "")
@@ -89,7 +90,7 @@ def system_store(store: str, properties: Properties, read: ReadFile) -> dict[str
 
 
 def key_entry(properties: Properties, read: ReadFile, now_ms: Now | None = None) -> KeyEntry | None:
-    """Returns the key that `ssl.keystore.*` describes; None where there is none. Raises CredentialsError."""
+    """Returns the key that `ssl.keystore.*` describes; None if no key store is configured. Raises CredentialsError."""
     return next(iter(_key_entries(properties, read, now_ms)), None)
 
 
@@ -126,7 +127,7 @@ def _key_entries(properties: Properties, read: ReadFile, now_ms: Now | None) -> 
 def trusted_certificates(properties: Properties, read: ReadFile) -> list[str] | None:
     """Returns the certificates of the trust store, or None if no trust store is configured. Raises CredentialsError.
 
-    The store is that of `ssl.truststore.*`, or else that of `javax.net.ssl.trustStore`.
+    The store is taken from `ssl.truststore.*`, or else from `javax.net.ssl.trustStore`.
     """
     inline = properties.get(f"{TRUSTSTORE}.certificates")
     if inline is not None:
@@ -165,7 +166,10 @@ def _check_no_password(properties: Properties, store: str) -> None:
 
 
 def _content(properties: Properties, store: str, read: ReadFile) -> bytes:
-    """Returns the bytes of a store's file, after checking them against the configured type."""
+    """Returns the bytes of a key store or trust store file. Raises CredentialsError if it is of the wrong type.
+
+    The expected type is the one in `ssl.keystore.type` or `ssl.truststore.type`.
+    """
     location, kind = properties[f"{store}.location"], _type(properties, store)
     if kind not in (PEM, *_BINARY):
         raise CredentialsError(f"{store}.type = {kind}: must be one of {', '.join((PEM, *_BINARY))}")
@@ -197,7 +201,7 @@ def _about(place: str) -> Iterator[None]:
 def _binary_entries(content: bytes, password: str, key_password: str | None, now_ms: int) -> list[KeyEntry]:
     """Returns the keys of a JKS or PKCS 12 store.
 
-    As in Java, both formats are accepted whichever of the two types is configured.
+    As in Java, either format is accepted, regardless of whether the configured type is JKS or PKCS12.
     """
     is_jks = content.startswith(jks.MAGIC)
     stored = jks.read_jks(content, password).keys if is_jks else _read_pkcs12(content, password).keys
@@ -214,9 +218,11 @@ def _binary_entries(content: bytes, password: str, key_password: str | None, now
 
 
 def _by_preference(keys: Sequence[JksKey | Pkcs12Key], now_ms: int) -> Sequence[JksKey | Pkcs12Key]:
-    """Sorts a store's keys by preference: the currently valid ones first, and then in Java's order of aliases.
+    """Sorts a store's keys by preference: keys with a currently valid certificate come first.
 
-    Java itself ignores the validity. Counterpart: SunX509KeyManagerImpl.
+    Ties are broken by Java's order of aliases.
+
+    Java itself does not check whether a certificate is valid. Counterpart: SunX509KeyManagerImpl.
     """
     in_order, now = hash_order(keys, lambda key: key.name.lower()), datetime.fromtimestamp(now_ms / 1000, UTC)
     if len(in_order) <= 1:
@@ -227,7 +233,10 @@ def _by_preference(keys: Sequence[JksKey | Pkcs12Key], now_ms: int) -> Sequence[
 
 
 def _binary_trusted(content: bytes, password: str | None) -> list[str]:
-    """Returns the certificates that a JKS or PKCS 12 store trusts: the imported ones, and those of its own keys."""
+    """Returns the certificates that a JKS or PKCS 12 store trusts.
+
+    These are the imported certificates, and also the certificates of the store's own keys.
+    """
     if content.startswith(jks.MAGIC):
         store = jks.read_jks(content, password)
         return _as_pem([*store.trusted, *(key.certificates[0] for key in store.keys)])

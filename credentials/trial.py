@@ -1,4 +1,4 @@
-"""An in-memory TLS handshake that checks whether two contexts accept each other.
+"""An in-memory TLS handshake that checks whether a client's and a server's TLS context accept each other.
 
 Counterpart: SslFactory.SslEngineValidator.
 """
@@ -17,7 +17,7 @@ _TURNS_MAX: Final = 10
 def check_handshake(client: ssl.SSLContext, server: ssl.SSLContext, host: str | None = None) -> None:
     """Runs a TLS handshake between two contexts in memory, and raises CredentialsError if it fails.
 
-    A client that verifies host names needs `host`.
+    Pass `host` if the client context verifies host names.
     """
     to_client, to_server = ssl.MemoryBIO(), ssl.MemoryBIO()
     ends = [

@@ -8,13 +8,13 @@
     /stop-intent    the same, after it has noted the intent to stop
         seconds=N                       how long the intent lasts; 0 withdraws it
 
-The check reserves nothing, so two nodes that ask at the same time may both get 200. To prevent that, each node first
-announces its intent to stop, then reads the other nodes' intents, and then asks `/can-stop` about all nodes that intend
-to stop. If two nodes do this at the same time, at least one of them sees the other's intent
+`/can-stop` takes no lock, so two nodes that ask at the same time may both get 200. To prevent both from stopping, each
+node first announces its intent to stop, then reads the other nodes' intents, and then asks `/can-stop` about all nodes
+that intend to stop. If two nodes do this at the same time, at least one of them sees the other's intent
 (`ops/helm/barnabas/files/pre_stop.py`). An intent has no other effect.
 
-The node itself needs Describe on the cluster. A dedicated controller has no credentials for brokers, so it can answer
-for a broker only if the brokers have a PLAINTEXT listener.
+To run the check, the node's own principal needs the Describe permission on the cluster. A dedicated controller has no
+credentials for brokers, so it can answer for a broker only if the brokers have a PLAINTEXT listener.
 """
 
 from __future__ import annotations

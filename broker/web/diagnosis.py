@@ -8,8 +8,8 @@
     not_ready              streams groups coordinated here that are not ready, and why
     queues                 the in-flight records of share partitions led here
 
-It costs only a few stored values per group and replica. The endpoint has no authentication, so member ids are
-truncated: a full id would let a reader impersonate the member.
+Keeping these facts costs only a few stored values per group and replica. The endpoint has no authentication, so member
+ids are truncated: a full id would let a reader impersonate the member.
 """
 
 from __future__ import annotations
@@ -35,23 +35,28 @@ if TYPE_CHECKING:
     from broker.sharing.views import PartitionView, RunView
 
 REPLICAS_MAX: Final = 20_000
-"""The maximum number of out-of-sync replicas to report."""
+"""The maximum number of out-of-sync replicas that `/diagnosis` reports."""
 REPLICAS_AT_ONCE: Final = 64
 GROUPS_MAX: Final = 20_000
 UNCLEANABLE_MAX: Final = 1_000
 _RANDOM_PART: Final = re.compile(r"([0-9a-f]{8})-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}")
 
 RUNS_MAX: Final = 100
-"""The most runs (offset ranges with one delivery state) listed per share partition. The oldest are listed, because they
-hold back the others.
+"""The maximum number of offset ranges that `/diagnosis` lists per share partition.
+
+All records in a range have the same delivery state. The oldest ranges are listed, because they keep the share
+partition's start offset from advancing.
 """
 ALL_RUNS_MAX: Final = 50_000
-"""The most runs listed over all share partitions. Beyond this limit, the remaining partitions report only counts."""
+"""The maximum number of offset ranges that `/diagnosis` lists over all share partitions.
+
+Beyond this limit, the remaining partitions report only counts.
+"""
 _OPEN: Final = ("available", "delayed", "acquired")
 
 
 async def diagnosis(node: Node, node_id: int, clock: Clock) -> tuple[list[bytes], float]:
-    """Builds the JSON body of `/diagnosis`. Returns it in blocks, with the event loop time spent on it."""
+    """Builds the JSON body of `/diagnosis`. Returns (body as a list of chunks, seconds of event loop time spent)."""
     slices = Slices(clock, thread_cpu_s)
     found: dict[str, Any] = {
         "node": node_id,
@@ -108,8 +113,9 @@ def _out_of_sync(replica: Replica, offset_ms: float) -> list[dict[str, Any]]:
 
 
 async def _groups(node: Node, slices: Slices) -> tuple[dict[str, dict[str, Any]], dict[str, str]]:
-    """Returns two mappings by group id: the time and reason of each group's last rebalance, and the reason why each
-    streams group that is not ready is waiting.
+    """Returns (rebalances, not ready) for `/diagnosis`. Both are keyed by group id.
+
+    The first has the time and reason of each group's last rebalance. The second says why a streams group is not ready.
     """
     found: dict[str, dict[str, Any]] = {}
     not_ready: dict[str, str] = {}

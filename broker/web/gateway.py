@@ -1,7 +1,7 @@
 """Starts the node's console, schema registry and REST proxy on demand (socket activation).
 
-The node holds the listening sockets but does not serve them. The first connection starts the gateway process
-(`gateway/for_node.py`), which accepts connections itself. That process exits when idle, and the node watches the
+The node holds the listening sockets, but accepts no connections on them. The first connection starts the gateway
+process (`gateway/for_node.py`), which accepts the connections. That process exits when idle, and the node watches the
 sockets again.
 
 If the process fails, the node refuses connections for a second. That pause doubles with each failure, up to 30 seconds.
@@ -53,14 +53,20 @@ BACKLOG: Final = 1024
 """The length of the accept queue, in which connections wait while the gateway process starts."""
 BIND_TRIES: Final = 20
 BIND_PAUSE_S: Final = 0.1
-"""The pause between attempts to bind a port. The gateway of a killed node holds the ports for a moment longer."""
+"""The pause between attempts to bind a port of the console, schema registry or REST proxy.
+
+After a node is killed, its gateway process holds the ports for a moment longer.
+"""
 RESTART_PAUSE_S: Final = 1.0
 RESTART_PAUSE_MAX_S: Final = 30.0
 """The longest pause before a failed gateway process is restarted. The pause doubles with each failure. A failure may be
 temporary, for example if a key store is missing while it is being renewed.
 """
 LEAVE_S: Final = 3.0
-"""How long a stopping gateway gets for the schema registry and the REST proxy's consumers to leave their groups."""
+"""How long the node waits for its gateway process to exit at shutdown.
+
+During this time, the schema registry and the REST proxy's consumers leave their Kafka groups.
+"""
 
 RegistryDenialListener = Callable[[str, Operation, str], None]
 """A callback for a request that the schema registry has denied. Its arguments are the user, the operation and the
@@ -78,10 +84,13 @@ class GatewayLauncher:
         self._environment = environment
         self._bound: dict[socket.socket, ServiceBinding] = {}
         self._ipv6: dict[socket.socket, list[socket.socket]] = {}
-        """The matching socket on ::1 for each socket on 127.0.0.1, where one is available."""
+        """Maps each listening socket to a list with its IPv6 counterpart on ::1.
+
+        The list is empty unless the socket is on 127.0.0.1 and IPv6 is available.
+        """
         self._child: ChildProcess | None = None
         self._changing: asyncio.Task[None] | None = None
-        """The task that starts the process or waits for its exit."""
+        """The task that starts the gateway process or waits for its exit."""
         self._launch_message: list[dict[str, Any]] = []
         self._pause: asyncio.TimerHandle | None = None
         self._backoff = Backoff(RESTART_PAUSE_S, RESTART_PAUSE_MAX_S)
@@ -96,10 +105,10 @@ class GatewayLauncher:
         has one.
         """
         self.problems: list[str] = []
-        """The configured services that are not served, each with the reason."""
+        """One message for each gateway service that is configured but cannot be offered, including the reason."""
 
     async def bind(self) -> None:
-        """Binds the ports of the node's services. Raises StartupError or ConfigError."""
+        """Binds the ports of the node's console, schema registry and REST proxy. Raises StartupError or ConfigError."""
         for binding in list(service_bindings(self._config)):
             try:
                 self._bound[await _listen(binding)] = binding
@@ -109,6 +118,7 @@ class GatewayLauncher:
 
     def open(self, endpoints: Sequence[Endpoint]) -> None:
         """Logs the URLs of the gateway's services, and starts watching their ports for the first connection.
+
         `endpoints` are the node's Kafka listeners.
         """
         orders = []
@@ -195,7 +205,7 @@ class GatewayLauncher:
         return None
 
     async def forget(self) -> None:
-        """Ends the process immediately, discarding its state. The next connection starts a new one."""
+        """Kills the gateway process, which discards its in-memory state. The next connection starts a new process."""
         await self._settle()
         if self._child is not None:
             self._child.process.kill()
@@ -235,8 +245,9 @@ class GatewayLauncher:
             asyncio.get_running_loop().add_reader(bound.fileno(), self._wake)
 
     def _refuse_for_a_while(self, reason: str) -> None:
-        """Refuses connections for a backoff period after the gateway process has failed. It would probably fail again
-        at once, and clients should not be left waiting.
+        """Refuses connections for a backoff period after the gateway process has failed.
+
+        A new process would probably fail again at once, and clients should not be left waiting.
         """
         self._has_crashed = True
         pause_s = self._backoff.next_delay()
@@ -339,8 +350,9 @@ def _listen_at(host: str, port: int) -> socket.socket:
 
 
 def _listen_on_ipv6_loopback(bound: socket.socket) -> list[socket.socket]:
-    """Returns a list with a listening socket on ::1 if `bound` is on 127.0.0.1 and IPv6 is available. Some clients
-    resolve `localhost` only to ::1.
+    """Opens a listening socket on ::1 to match `bound`, because some clients resolve `localhost` only to ::1.
+
+    Returns a list with the new socket. The list is empty unless `bound` is on 127.0.0.1 and IPv6 is available.
     """
     host, port = bound.getsockname()[:2]
     found = bind_ipv6_loopback(port) if host == "127.0.0.1" else []

@@ -7,8 +7,9 @@ h11 parses the requests, and is imported off the event loop on the first connect
     a response         must be read within RESPONSE_S
     malformed input    gets a 4xx status and closes the connection
 
-A connection's requests are handled sequentially, even after the client half-closes it. Large responses are gzipped on
-request, once and off the event loop. Counterpart: the JMX exporter's agent.
+A connection's requests are handled sequentially, even after the client half-closes it. A large response is gzipped if
+the client accepts that. The compression runs on a worker thread, and only once per response body. Counterpart: the JMX
+exporter's agent.
 """
 
 from __future__ import annotations
@@ -32,10 +33,10 @@ CONNECTIONS_MAX: Final = 32
 HEAD_BYTES_MAX: Final = 8 * 1024
 REQUEST_S: Final = 10.0
 IDLE_S: Final = 330.0
-"""The idle timeout, slightly longer than that of Prometheus."""
+"""How long an idle HTTP connection is kept open. This is slightly longer than Prometheus keeps an idle connection."""
 RESPONSE_S: Final = 30.0
 PIECE_BYTES: Final = 256 * 1024
-"""The bytes written to the socket at a time."""
+"""How many bytes of a response are written to the socket at a time."""
 
 TEXT: Final = "text/plain; charset=utf-8"
 METHODS: Final = (b"GET", b"HEAD")
@@ -141,8 +142,10 @@ class HttpServer:
         self._connections.pop(connection, None)
 
     def allows_host(self, header: bytes | None) -> bool:
-        """Whether a request with this Host header is allowed. A missing header is allowed: browsers always send it, but
-        the health checks of load balancers may not.
+        """Whether a request with this Host header is allowed.
+
+        A missing header is allowed, because browsers always send the header, but the health checks of load balancers
+        may not.
         """
         if self.host_names is None or header is None:
             return True
@@ -154,7 +157,7 @@ class HttpServer:
         return await asyncio.shield(self._importing)
 
     def date(self) -> str:
-        """Returns the date in HTTP format, regardless of the locale."""
+        """Returns the current date and time in HTTP format, regardless of the locale."""
         now = time.gmtime(self.clock.wall_ms() // 1000)
         day, month = _DAYS[now.tm_wday], _MONTHS[now.tm_mon - 1]
         return f"{day}, {now.tm_mday:02} {month} {now.tm_year} {now.tm_hour:02}:{now.tm_min:02}:{now.tm_sec:02} GMT"
@@ -167,7 +170,7 @@ class _HttpConnection(asyncio.Protocol):
         self._h11: Any = None
         self._parser: Any = None
         self._early = bytearray()
-        """Bytes that arrived before the parser was loaded."""
+        """The request bytes that arrived before the HTTP parser, h11, had been imported."""
         self._has_ended = False
         self._task: asyncio.Task[None] | None = None
         self._timer: asyncio.TimerHandle | None = None
@@ -207,8 +210,10 @@ class _HttpConnection(asyncio.Protocol):
         self._read()
 
     def eof_received(self) -> bool:
-        """Handles the end of the client's input. The connection stays open for a pending response, because a client may
-        half-close and still expect one (`nc -N`).
+        """Handles the end of the client's input.
+
+        The connection stays open if a response is pending, because a client such as `nc -N` may half-close and still
+        expect the response.
         """
         self._has_ended = True
         if self._parser is None:
@@ -375,7 +380,10 @@ def _pieces(blocks: Sequence[bytes]) -> Iterator[memoryview]:
 
 
 def _path_of(target: bytes) -> str:
-    """Returns the request path. Servers must also accept the absolute URL that is sent to proxies."""
+    """Returns the path of an HTTP request's target, without the query.
+
+    The target may be an absolute URL. Clients normally send that form only to proxies, but servers must accept it too.
+    """
     text = target.decode("latin-1").partition("?")[0]
     if not text.startswith("/"):
         text = "/" + text.partition("://")[2].partition("/")[2]
@@ -392,7 +400,7 @@ def _query_of(target: bytes) -> dict[str, str]:
 async def _negotiate_encoding(
     response: HttpResponse, blocks: Blocks, requested: Iterable[tuple[bytes, bytes]]
 ) -> HttpResponse:
-    """Returns the response in the encoding that the request accepts."""
+    """Returns the response, compressed with gzip if the request's Accept-Encoding header allows that."""
     varies = ("vary", "accept-encoding")
     if not _takes_gzip(requested):
         return response._replace(headers=(varies,))

@@ -83,11 +83,13 @@ class NodeSource:
         }
 
     async def directories(self, brokers: Set[int]) -> Mapping[int, Sequence[Directory]]:
-        """Asks the brokers for the state of their log directories, and returns it by broker id. A broker that does not
-        respond is left out.
+        """Asks the brokers for the state of their log directories, and returns it by broker id.
+
+        A broker that does not respond is left out.
 
         Brokers that are about to stop are not asked, because their disks do not matter. If only dedicated controllers
-        are about to stop, no broker is asked at all. A controller thus needs no credentials for the brokers.
+        are about to stop, no broker is asked at all. So a controller that checks only its own restart needs no
+        credentials for the brokers.
         """
         registered = self._image.cluster.brokers
         is_relevant = self._config.is_broker or not self._stopping.isdisjoint(registered)
@@ -98,7 +100,10 @@ class NodeSource:
         return found | {node: each for node, each in zip(endpoints, responses, strict=True) if each is not None}
 
     async def health(self, brokers: Set[int]) -> Mapping[int, HealthReport]:
-        """Returns the brokers' health reports, which `directories` has already fetched on the same connections."""
+        """Returns the brokers' health reports by broker id.
+
+        Call `directories` first, because it fetches these reports.
+        """
         return {node: self._health.get(node, HealthReport()) for node in brokers}
 
     def _endpoint_of(self, broker: BrokerRegistration) -> Endpoint:
@@ -115,7 +120,7 @@ class NodeSource:
     async def _ask(self, node: int, endpoint: Endpoint) -> list[Directory] | None:
         """Fetches a broker's health report and returns its log directories, or None if it does not respond.
 
-        The list of replicas in each directory can be long, so it is requested only if a directory is full or has
+        The list of replicas in each directory can be long, so that list is requested only if a directory is full or has
         failed.
         """
         environment, security = self._environment, self._node.security.to_brokers

@@ -1,11 +1,12 @@
-"""The node's HTTP endpoints: `/metrics` for Prometheus, and the health checks `/healthz` and `/readyz`. Start with
-`listener.py`.
+"""The node's HTTP endpoints: `/metrics` for Prometheus, and the health checks `/healthz` and `/readyz`.
+
+Start with `listener.py`.
 
     listener.py                        the routes and their limits; imports almost nothing
     table.py                           the table of all metrics
     node_samples.py, ..._samples.py    read the counters during a scrape
     page.py                            renders the page, in time slices
 
-Components count in plain integers (broker/environment/counters.py). A node that is never scraped pays only for that:
-the samples, the page and prometheus_client (for process metrics) are imported on the first scrape.
+Components count in plain integers (broker/environment/counters.py). A node that is never scraped pays only for that
+counting: the samples, the page and prometheus_client (for process metrics) are imported on the first scrape.
 """

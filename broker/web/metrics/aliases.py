@@ -1,7 +1,7 @@
 """Alternative metric names, as produced by other common JMX exporter rules and other reporters.
 
-Each rule set names the same Kafka MBean, so the samples are identical. The USUAL aliases are on every page. The others
-would double its size, and need `metrics.names=all`:
+An alias is another name for the same Kafka MBean, so it has the same samples. The USUAL aliases are always on the
+`/metrics` page. The other aliases would double the page's size, so they need `metrics.names=all`:
 
     USUAL      unchanged names (`bytesinpersec`): Confluent's jmx-monitoring-stacks, Grafana's mixin, and the
                additions of the exporter's example kafka-kraft-3_0_0
@@ -52,7 +52,7 @@ class _Bean(NamedTuple):
     type: str
     name: str
     part: str
-    """The suffix of the metric's name: `_count` for a histogram's count, otherwise empty."""
+    """The suffix of the metric's name: `_count` for a histogram's count, and otherwise empty."""
 
     @property
     def is_sensor(self) -> bool:
@@ -64,7 +64,7 @@ class _Bean(NamedTuple):
 
 
 def _bean_of(metric: Metric) -> _Bean | None:
-    """Returns the bean of a metric; None if it is not Kafka's."""
+    """Returns the Kafka MBean that corresponds to a metric, or None if Apache Kafka has no such metric."""
     type_name, _, name = metric.origin.partition(" ")
     flat = type_name.lower()
     attribute = f"_{flat}_{name.replace('-', '_')}"
@@ -145,7 +145,7 @@ _RULES: Final[Mapping[str, Sequence[_Rules]]] = {
 
 
 def metric_aliases(which: str) -> dict[str, list[Alias]]:
-    """Returns the aliases of each metric, by its name in the table.
+    """Returns the aliases of each metric, keyed by the metric's name in `table.py`.
 
     `which` is a value of metrics.names.
     """

@@ -1,6 +1,7 @@
 """Metrics of the groups and transactions that this broker coordinates.
 
-They are read in time slices from copied lists, because the coordinators may change in between.
+The collection pauses regularly to let the event loop run. It iterates over copied lists, because the coordinators'
+state may change during a pause.
 """
 
 from __future__ import annotations
@@ -150,7 +151,7 @@ async def transaction_samples(node: Node, samples: Samples, slices: Slices) -> N
 
 
 async def _ends_elsewhere(node: Node, slices: Slices, shards: Iterable[GroupShard], end_offsets: EndOffsets) -> Ends:
-    """Returns the high watermarks of the consumed partitions that other brokers lead."""
+    """Returns the high watermarks of the partitions that this broker's groups consume and that other brokers lead."""
     image = node.quorum.cache.image
     if len(image.cluster.brokers) == 1:
         return {}
@@ -174,8 +175,9 @@ async def _lag(
     committed: Iterable[tuple[int, int]],
     ends: Mapping[int, int],
 ) -> tuple[int, int | None]:
-    """Adds the committed offset and the lag of each partition to `columns`, for one group and one topic. `ends` has the
-    known high watermarks of partitions that other brokers lead.
+    """Adds the committed offset and the lag of each partition to `columns`, for one group and one topic.
+
+    `ends` has the known high watermarks of partitions that other brokers lead.
 
     Returns (sum of the committed offsets, sum of the lags). The sum of the lags is None if any partition's high
     watermark is unknown.

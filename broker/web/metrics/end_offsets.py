@@ -1,7 +1,8 @@
-"""Fetches the high watermarks of partitions that other brokers lead, to compute the lag of local groups.
+"""Fetches the high watermarks of partitions that other brokers lead, for the lag of the groups coordinated here.
 
-A local in-sync replica knows the high watermark as of its last fetch. For other partitions, the leaders get a
-consumer-style ListOffsets request. The cost is bounded, regardless of the scrape rate and the leaders' behaviour:
+If this broker has an in-sync replica of a partition, the high watermark from that replica's last fetch is used. For
+other partitions, the leaders get a consumer-style ListOffsets request. The cost is bounded, regardless of the scrape
+rate and the leaders' behaviour:
 
     a response         is cached for FRESH_S, so that scrapes in quick succession share it
     a request          has at most PARTITIONS_AT_ONCE, which a leader handles without yielding; one at a time per leader
@@ -43,12 +44,13 @@ LOG_INTERVAL_S: Final = 300.0
 Ends: TypeAlias = dict[str, dict[int, int]]
 """The high watermarks of partitions, by topic and partition."""
 Partitions: TypeAlias = Mapping[str, Set[int]]
-"""Partitions by topic."""
+"""Sets of partition numbers, by topic name."""
 
 
 def end_of(replicas: ReplicaManager, topic: str, partition: int, elsewhere: Mapping[int, int]) -> int | None:
-    """Returns the high watermark of a partition, or None if it is unknown. `elsewhere` has the high watermarks of the
-    topic's partitions that other brokers lead.
+    """Returns the high watermark of a partition, or None if it is unknown.
+
+    `elsewhere` maps partition numbers to high watermarks, for the topic's partitions that other brokers lead.
     """
     replica = replicas.find(topic, partition)
     return replica.log.high_watermark if replica is not None and replica.state.is_leader else elsewhere.get(partition)
@@ -66,8 +68,9 @@ class EndOffsets:
         """The brokers that the last scrape queried, by id."""
 
     async def of(self, partitions: Partitions, image: MetadataImage, slices: Slices) -> Ends:
-        """Returns the known high watermarks of partitions that other brokers lead, possibly more than were
-        requested.
+        """Returns the high watermarks of those `partitions` that other brokers lead, as far as they are known.
+
+        The result may also include cached values for partitions that were not requested.
         """
         own_id = self._replicas.fetchers.settings.broker_id
         ends: defaultdict[str, dict[int, int]] = defaultdict(dict)
@@ -113,7 +116,7 @@ class EndOffsets:
 
 
 class _Leader:
-    """A connection to another partition leader, with the offsets that it last returned."""
+    """A connection to another broker that leads partitions, with the offsets that this broker last returned."""
 
     def __init__(self, endpoint: Endpoint, link: LeaderConnection, clock: Clock, timestamp: int) -> None:
         self._timestamp = timestamp
@@ -125,7 +128,7 @@ class _Leader:
         self._log_throttle = LogThrottle(LOG_INTERVAL_S)
 
     async def ask(self, partitions: Partitions) -> None:
-        """Requests the high watermarks that are unknown or stale."""
+        """Asks the leader for the high watermarks of `partitions` that are not cached or are stale."""
         now_s = self._clock.monotonic()
         if now_s >= self._stale_at_s:
             self.ends, self._stale_at_s = {}, now_s + FRESH_S

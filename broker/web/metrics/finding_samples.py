@@ -1,4 +1,4 @@
-"""Metrics for the problems that `doctor` reports, where Apache Kafka has no metric that shows them."""
+"""Metrics for problems that `barnabas doctor` reports, and for which Apache Kafka has no metric."""
 
 from __future__ import annotations
 

@@ -1,9 +1,9 @@
-"""The routes of `metrics.port`, which are served as soon as the node has opened its directories.
+"""The routes of `metrics.port`, which are served as soon as the node has opened its log directories.
 
 `/metrics` imports its dependencies on the first scrape, off the event loop. `/healthz` reports that the process and its
 event loop are alive, `/readyz` whether the node serves clients, and `/diagnosis` has facts for the diagnostic commands.
-`broker/web/can_stop.py` has the routes that gate a restart.
-Counterpart: the JMX exporter's agent; the health routes follow Kubernetes conventions.
+`broker/web/can_stop.py` has the routes that tell whether the node can be restarted safely. Counterpart: the JMX
+exporter's agent; the health routes follow Kubernetes conventions.
 """
 
 from __future__ import annotations
@@ -40,10 +40,10 @@ UNSENT_BYTES_MAX: Final = 128 * 1024 * 1024
 _NOT_YET: Final = "the node is starting"
 
 SHARE_OF_TIME: Final = 5
-"""Limits the load of scrapes: building a page takes at most 1/SHARE_OF_TIME of the event loop's time."""
+"""Limits the load of scrapes: building the metrics page takes at most 1/SHARE_OF_TIME of the event loop's time."""
 
 Make = Callable[[], Awaitable[tuple[list[bytes], float]]]
-"""A function that builds a page. It returns the page in blocks, and the event loop time spent on it."""
+"""A function that builds an HTTP page. It returns (body as a list of chunks, seconds of event loop time spent)."""
 
 
 class SharedPage:
@@ -118,9 +118,9 @@ class MetricsListener:
     async def start(self) -> None:
         """Starts listening.
 
-        If the port is in use, the node fails only if the port was configured explicitly. With the default port, it logs
-        a warning and runs without metrics. Two nodes with plain Apache Kafka configurations, which have no such
-        setting, can thus run on one host.
+        If an explicitly configured `metrics.port` is in use, the node fails. If the default port is in use, the node
+        logs a warning and runs without metrics. Plain Apache Kafka configurations do not set `metrics.port`, so this
+        lets two such nodes run on one host.
         """
         host, port = self._config.metrics_host, self._config.metrics_port
         if port < 0:
@@ -142,8 +142,10 @@ class MetricsListener:
             logger.info("metrics are served on http://%s/metrics", HostPort(*bound.getsockname()[:2]))
 
     def _find_host_names(self) -> set[str] | None:
-        """Returns the names allowed in a Host header, or None to allow all. The check applies only on loopback, because
-        remote scrapers may know the node by any name.
+        """Returns the host names that are allowed in a Host header, or None to allow all.
+
+        Names are restricted only if the server listens on a loopback address, because remote scrapers may know the node
+        by any name.
         """
         config = self._config
         is_local = all(ip_address(each.getsockname()[0]).is_loopback for each in self._bound)

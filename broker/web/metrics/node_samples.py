@@ -83,8 +83,9 @@ class NodeSamples:
     def __init__(
         self, node: Node, environment: Environment, names: str = USUAL, http: HttpServer | None = None
     ) -> None:
-        """Prepares the collection of metrics. `names` is the value of metrics.names. `http` is the server of
-        the page.
+        """Prepares the collection of metrics.
+
+        `names` is the value of metrics.names. `http` is the HTTP server that serves `/metrics`.
         """
         self._node = node
         self._http = http
@@ -102,7 +103,7 @@ class NodeSamples:
                 offsets.close()
 
     async def page(self) -> tuple[list[bytes], float]:
-        """Builds the metrics page. Returns it in blocks, with the event loop time spent on it."""
+        """Builds the metrics page. Returns (body as a list of chunks, seconds of event loop time spent)."""
         spaces = await self._disk_space.of(self._node.directories.directories)
         samples, slices = Samples(aliases=self._aliases), Slices(self._clock, thread_cpu_s)
         await self._gather(samples, slices, spaces)
@@ -114,8 +115,11 @@ class NodeSamples:
         return blocks, slices.worked_s
 
     async def _gather(self, samples: Samples, slices: Slices, spaces: Mapping[str, Space]) -> None:
-        """Fills the page. Metrics that grow with the cluster come last, so that only they can be dropped at the size
-        limit."""
+        """Adds the samples of all metrics to `samples`.
+
+        Metrics whose number grows with the cluster are added last. So if the page reaches its size limit, only those
+        metrics are dropped.
+        """
         node, earlier = self._node, self._earlier
         earlier.now_s = self._clock.monotonic()
         self._process_samples(samples)
@@ -229,7 +233,7 @@ def forecast_samples(node: Node, samples: Samples) -> None:
 
 
 def cleaner_samples(cleaner: LogCleaner, directories: Iterable[str], samples: Samples, now_ms: int) -> None:
-    """Samples of compaction. Counterpart: the MBeans of LogCleaner and LogCleanerManager."""
+    """Adds the metrics of log compaction. Counterpart: the MBeans of LogCleaner and LogCleanerManager."""
     if not cleaner.is_running:
         return
     counts = dict.fromkeys(directories, 0)
@@ -293,7 +297,10 @@ async def _usages(quota: Quota, prefix: str, rate: str, samples: Samples, slices
 
 
 async def pushed_blocks(metrics: PushedMetrics, slices: Slices) -> list[bytes]:
-    """Renders the pushed metrics in blocks, under the names that the clients chose."""
+    """Renders the metrics that Kafka clients have pushed to the broker, under the names that the clients chose.
+
+    Returns one chunk of Prometheus text for each metric.
+    """
     lines: defaultdict[str, list[str]] = defaultdict(list)
     counters: dict[str, bool] = {}
     for series, value, is_counter in metrics:
@@ -308,7 +315,7 @@ async def pushed_blocks(metrics: PushedMetrics, slices: Slices) -> list[bytes]:
 
 
 def quorum_samples(node: Node, samples: Samples, earlier: ScrapeHistory, now_ms: int) -> None:
-    """Metrics of the metadata quorum and the controller, as seen by this node."""
+    """Adds the metrics of the metadata quorum and the controller, as seen by this node."""
     raft = node.quorum.raft
     leader_id = raft.responsive_leader_id
     high_watermark = raft.high_watermark

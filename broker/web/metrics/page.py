@@ -2,8 +2,8 @@
 
 Samples are formatted as text right away, because 10,000 partitions have several hundred thousand samples. A metric's
 lines are joined into blocks of a few hundred, which are written to the socket as they are. Aliases (`aliases.py`) reuse
-the same lines. Each slice works for a few milliseconds and then yields for as long. Samples beyond the page's size
-limit are dropped and counted.
+the same lines. The rendering works for a few milliseconds at a time, and then yields to the event loop for equally
+long. Samples beyond the page's size limit are dropped and counted.
 """
 
 from __future__ import annotations
@@ -31,21 +31,28 @@ ALL_TOPICS: Final = ""
 """The value of the `topic` label that stands for the total over all topics."""
 
 _HISTOGRAM_STEP: Final = 8
-"""The step between the internal histogram buckets that are exposed to Prometheus: with 8, every eighth bucket is
-exposed. The exposed bounds start at 10 us, and grow by a factor of 4.3."""
+"""The step between the internal histogram buckets that are exposed to Prometheus.
+
+With 8, every eighth bucket is exposed. The exposed bounds start at 10 us, and grow by a factor of 4.3.
+"""
 _HISTOGRAM_BUCKETS: Final = tuple(range(0, len(BOUNDS_S), _HISTOGRAM_STEP))
 _BOUND_TEXTS: Final = tuple(f"{BOUNDS_S[index]:.3g}" for index in _HISTOGRAM_BUCKETS)
 
 Aliases = Mapping[str, Sequence[Alias]]
-"""The aliases of each metric, by its name in the table."""
+"""The aliases of each metric, keyed by the metric's name in `table.py`."""
 
 
 class Slices:
-    """Splits the work on a page into time slices, yields to the event loop between them, and sums the time worked."""
+    """Splits the building of an HTTP page into short time slices, and yields to the event loop between them.
+
+    It also adds up the time spent in the slices.
+    """
 
     def __init__(self, clock: Clock, cpu_s: Callable[[], float]) -> None:
-        """Begins the first slice. `cpu_s` returns this thread's CPU time, so that a busy host does not inflate the
-        measured cost.
+        """Begins the first time slice.
+
+        `cpu_s` returns this thread's CPU time. Measuring CPU time keeps a busy host from inflating the cost of the
+        page.
         """
         self._clock = clock
         self._cpu_s = cpu_s
@@ -56,12 +63,12 @@ class Slices:
         self._begun_s, self._begun_cpu_s = self._clock.monotonic(), self._cpu_s()
 
     async def pause(self) -> None:
-        """Yields if the slice is used up. Call it between small steps of work."""
+        """Yields to the event loop if the current time slice is used up. Call this between small steps of work."""
         if self._clock.monotonic() - self._begun_s >= SLICE_S:
             await self.wait_for(asyncio.sleep(SLICE_S))
 
     async def wait_for(self, others: Awaitable[T]) -> T:
-        """Waits without counting the time as work on the page."""
+        """Awaits `others` and returns its result. The wait does not count as time spent building the page."""
         self.end()
         result = await others
         self._begin()
@@ -72,7 +79,7 @@ class Slices:
 
 
 class Samples:
-    """The samples of one page, by metric. Only metrics in the table can be added."""
+    """The samples for one `/metrics` page, by metric. Only metrics that are listed in `table.py` can be added."""
 
     def __init__(self, free_bytes: int = PAGE_BYTES_MAX, aliases: Aliases | None = None) -> None:
         aliases = aliases or {}
@@ -84,8 +91,8 @@ class Samples:
     def add(self, name: str, value: float, *labels: str) -> None:
         """Adds a sample.
 
-        `labels` are in the order of the table. For a histogram, the last one identifies the sample: a bucket's upper
-        bound, `_count` or `_sum`.
+        `labels` are the label values, in the order in which `table.py` lists the metric's labels. For a histogram, the
+        last value identifies the sample: a bucket's upper bound, `_count` or `_sum`.
         """
         family = self._families[name]
         self._add(family, f"{family.head(labels)} {text_of(value)}\n", is_bounded=bool(labels))
@@ -97,7 +104,10 @@ class Samples:
         return Columns(self, [self._families[name] for name in names])
 
     def _add(self, family: _Family, line: str, *, is_bounded: bool) -> None:
-        """Adds a line if the size limit allows it. Samples without labels are always added."""
+        """Adds a sample's line to a metric, unless the page would exceed its size limit.
+
+        The limit applies only with `is_bounded`, which is False for samples without labels.
+        """
         if is_bounded:
             size = (len(line) + family.name_size) * family.name_count
             if size > self._free_bytes:
@@ -107,14 +117,20 @@ class Samples:
         family.add(line)
 
     def blocks(self) -> list[bytes]:
-        """Returns the page, in the order of the table. It may be called once."""
+        """Returns the text of the `/metrics` page in chunks, with the metrics in the order of `table.py`.
+
+        Call this only once.
+        """
         while self._tables:
             self._tables.pop().fold()
         return [block for family in self._families.values() for block in family.text()]
 
 
 class Columns:
-    """Several metrics with the same labels. Each row has a value for all of them."""
+    """A buffer for the samples of several metrics that have the same labels.
+
+    Each metric is a column. Each row has one set of label values, and one number for each metric.
+    """
 
     def __init__(self, samples: Samples, families: Sequence[_Family]) -> None:
         self._samples = samples
@@ -126,7 +142,10 @@ class Columns:
         samples._tables.append(self)
 
     def add(self, labels: str, values: Sequence[int]) -> None:
-        """Adds a row. `labels` is in the format of `labels_text`."""
+        """Adds one sample to each metric.
+
+        `labels` is the text that `labels_text` returns, and is shared by the samples.
+        """
         samples = self._samples
         # Estimate each value and its separators at the length of a large offset.
         size = self._names_size + (len(labels) + 8) * self._name_count
@@ -142,7 +161,8 @@ class Columns:
     def fold(self) -> None:
         """Formats the buffered rows as text lines, and adds them to their metrics.
 
-        It works column by column, because most columns have few distinct values, and each is then formatted only once.
+        It works column by column, because most columns have few distinct values, and each distinct value is then
+        formatted only once.
         """
         if not self._rows:
             return

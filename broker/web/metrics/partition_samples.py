@@ -1,7 +1,7 @@
 """Metrics of topics, replicas and the cluster's partitions, whose number grows with the cluster.
 
-They are read in time slices from copied lists, because the sources may change in between. A partition's labels are
-formatted once for all its lines.
+The collection pauses regularly to let the event loop run. It iterates over copied lists, because topics and replicas
+may change during a pause. A partition's labels are formatted once for all its lines.
 """
 
 from __future__ import annotations
@@ -140,7 +140,10 @@ def _labels_of(topic: str) -> Callable[[int], str]:
 
 
 def _replica(replica: Replica, counts: dict[str, int]) -> tuple[int, ...]:
-    """Returns the values of a replica, in the order of _REPLICA_METRICS."""
+    """Returns the metric values of a replica, in the order of _REPLICA_METRICS.
+
+    It also adds the replica to the broker-wide totals in `counts`, such as the number of leaders.
+    """
     state, log = replica.state, replica.log
     leads = state.is_leader
     in_sync, replicas = (len(state.isr), len(state.replicas)) if leads else (0, 0)
@@ -173,9 +176,9 @@ def _moves(registration: PartitionRegistration | None) -> bool:
 
 
 async def cluster_samples(samples: Samples, slices: Slices, image: MetadataImage, *, is_broker: bool) -> None:
-    """Adds the samples of the whole cluster.
+    """Adds the cluster-wide metrics, such as the numbers of brokers and of offline partitions.
 
-    The page of a broker also has kafka_exporter's metrics.
+    With `is_broker`, it also adds the metrics for each topic and partition that kafka_exporter would report.
     """
     brokers = image.cluster.brokers.values()
     fenced = sum(broker.fenced for broker in brokers)

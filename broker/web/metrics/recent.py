@@ -18,8 +18,9 @@ RATE_WINDOW_S: Final = 60.0
 QUANTILE_WINDOW_S: Final = 300.0
 _QUANTILES: Final = tuple(float(text) for text in QUANTILES)
 _BETWEEN_S: Final = 15.0
-"""The minimum interval between two stored values of a counter. It bounds the memory, however often the node is
-scraped.
+"""The minimum interval between two stored values of a counter.
+
+This bounds the memory use, however often the node is scraped.
 """
 
 
@@ -32,7 +33,10 @@ class RecentRate:
         self._seen: deque[tuple[float, float]] = deque()
 
     def update(self, now_s: float, value: float) -> float:
-        """Returns the growth per second over about the last minute, or since the first scrape."""
+        """Records the counter's current `value`, and returns its growth per second over about the last minute.
+
+        If the first scrape was less than a minute ago, the rate covers the time since that scrape.
+        """
         seen = self._seen
         while len(seen) > 1 and seen[1][0] <= now_s - RATE_WINDOW_S:
             seen.popleft()
@@ -64,7 +68,7 @@ class RecentMax:
 
 
 class RecentDurations:
-    """The quantiles of the durations of the last five minutes."""
+    """Computes quantiles, such as the median, of the durations that were measured in the last five minutes."""
 
     __slots__ = ("_seen",)
 
@@ -89,7 +93,7 @@ class RecentDurations:
 
 
 def quantile_of(counts: Sequence[int], quantile: float) -> float:
-    """Returns a quantile, interpolated within its bucket."""
+    """Estimates a quantile in seconds from a histogram's bucket `counts`, by interpolating within the bucket."""
     total = sum(counts)
     if not total:
         return float("nan")
@@ -106,7 +110,7 @@ def quantile_of(counts: Sequence[int], quantile: float) -> float:
 
 
 class ScrapeHistory:
-    """The values of earlier scrapes, for rates and quantiles."""
+    """The metric values from earlier scrapes, which are needed to compute recent rates and quantiles."""
 
     def __init__(self) -> None:
         self.now_s = 0.0
@@ -122,14 +126,14 @@ class ScrapeHistory:
     def maximum(self, name: str, value: float) -> float:
         """Returns the maximum of the metric `name` over the last minute.
 
-        `value` is its maximum since the previous scrape.
+        `value` is the metric's maximum since the previous scrape.
         """
         return self._maxima[name].update(self.now_s, value)
 
     def add_quantiles(
         self, samples: Samples, name: str, durations: DurationHistogram, count: int, *labels: str
     ) -> None:
-        """Adds the recent quantiles in milliseconds, and the total count."""
+        """Adds the recent quantiles of `durations` in milliseconds, and the total `count`, to the metric `name`."""
         values = self._durations[name, "".join(labels)].update(self.now_s, durations, _QUANTILES)
         for text, value in zip(QUANTILES, values, strict=True):
             samples.add(name, value * 1000, *labels, text)

@@ -18,7 +18,10 @@ if TYPE_CHECKING:
     from broker.node.node import Node
 
 NETWORK_PROCESSOR: Final = "0"
-"""The id of the only network processor, which is the event loop."""
+"""The value of the metric label that identifies one of Kafka's network threads.
+
+Barnabas has only one such thread, the event loop.
+"""
 
 _TIMES: Final = (("total", "totaltimems"), ("queue", "requestqueuetimems"), ("local", "localtimems"))
 _RESPONSE_TIMES: Final = (("response_queue", "responsequeuetimems"), ("response_send", "responsesendtimems"))

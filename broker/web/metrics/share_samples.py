@@ -1,6 +1,9 @@
-"""The samples of share groups: the records in flight at this leader, and the lag at this share coordinator.
+"""Metrics of share groups: in-flight records and lag.
 
-The lag comes from the coordinator, because a leader forgets a group once its last member has gone.
+A broker reports the in-flight records of the partitions that it leads, and the lag of the share partitions that it
+coordinates.
+
+The lag comes from the coordinator, because a partition leader forgets a group once the group's last member has left.
 """
 
 from __future__ import annotations
@@ -21,8 +24,10 @@ _ACKNOWLEDGEMENTS: Final[Mapping[int, str]] = {1: "Accept", 2: "Release", 3: "Re
 
 
 def stored_states(node: Node) -> Iterator[tuple[str, str, int, StoredState]]:
-    """Yields group, topic, partition and state of the share partitions that this node coordinates, once they have a
-    start offset."""
+    """Yields (group, topic, partition, state) for each share partition that this node coordinates.
+
+    A share partition is skipped if it has no start offset yet.
+    """
     for shard in node.broker.share_coordinator.active_shards():
         for key, state in list(shard.states.items()):
             topic = node.quorum.cache.image.topics.by_id.get(key.topic_id)

@@ -1,6 +1,6 @@
 """Metrics of tiered storage, for a broker that has an object store.
 
-Sizes and lags cover the partitions that it leads.
+Sizes and lags cover the partitions that the broker leads.
 """
 
 from __future__ import annotations
