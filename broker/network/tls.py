@@ -71,8 +71,8 @@ class TlsOwner(Protocol):
 
 
 Schedule = Callable[[Callable[[], None], bool], None]
-"""A function that runs a TLS handshake step, now or later. Its arguments are the step, and whether an earlier step of
-the same handshake has already run."""
+"""A function that runs a TLS handshake step, now or later. Its arguments are the step, and whether this side has
+already sent its first message of that handshake."""
 
 
 def _at_once(step: Callable[[], None], has_begun: bool) -> None:

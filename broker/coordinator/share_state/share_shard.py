@@ -74,7 +74,7 @@ class LogPruner:
         self._exists = exists
         self._delete_records = delete_records
         self._swept_offset = 0
-        """The log end offset at the last pruning of the log."""
+        """The log end offset when the last sweep began. A sweep writes the snapshots and tombstones that are due."""
         self._pruned_offset = 0
         self._is_sweeping = False
         self._is_sweep_due = False

@@ -73,8 +73,8 @@ class HandshakeQueue:
         SASL."""
 
     def step(self, step: Step, queue_key: Hashable = None, *, has_begun: bool = False) -> None:
-        """Queues `step`, a function that runs the next step of a TLS handshake. `has_begun` means that an earlier step
-        of that handshake has run, which gives this step priority."""
+        """Queues `step`, a function that runs the next step of a TLS handshake. `has_begun` means that this node has
+        already sent its first message of that handshake, which gives this step priority."""
         if has_begun:
             self._begun_steps.append(step)
         else:

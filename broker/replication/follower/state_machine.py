@@ -398,8 +398,8 @@ class FetcherStateMachine:
         self._states: dict[FetchKey, FetchState] = {}
         """The state of each partition, in fetch order. A partition that returns records moves to the end."""
         self._changed: dict[FetchKey, None] = {}
-        """The partitions that the next fetch request must list, because they are new or their fetch parameters have
-        changed.
+        """The partitions whose entries in the fetch session may be out of date. The next fetch request lists those that
+        are ready to be fetched, and drops the others, such as removed or paused partitions, from the session.
         """
         self._pausing: dict[FetchKey, None] = {}
         self._unsynced: dict[FetchKey, None] = {}

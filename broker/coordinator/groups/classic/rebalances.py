@@ -117,7 +117,7 @@ class ClassicRebalancer:
         return self._complete_join_if_all_joined(group, now_ms)
 
     def cancel_phase_timers(self, group_id: str) -> None:
-        """Cancels a group's join and sync timers, when a group of another type replaces it.
+        """Cancels a group's join and sync timers, when the group is deleted or a group of another type replaces it.
 
         Otherwise, after an upgrade to a consumer group and a later downgrade, the old timers could still fire.
         """
