@@ -43,7 +43,7 @@ _PREFIXED_TABLES = {
     "Tiered storage: rlmm.config": (tiered_topics.DEFAULT_PREFIX, tiered_topics.metadata_keys()),
 }
 
-_ATTRIBUTES_HEAD = '''"""Types of NodeConfig's attributes, one a key.
+_ATTRIBUTES_HEAD = '''"""Types of NodeConfig's attributes, one for each configuration key.
 
 Generated from keys.py by `make docs`; do not edit.
 """
