@@ -203,9 +203,12 @@ def wait_for_end(
 ) -> None:
     """Blocks until the gateway process should exit.
 
-    The function returns when the node has stopped, when a key store file has been replaced, or when all services have
-    been idle for `quiet_s`. If the process has received only health checks, the function returns as soon as one
-    succeeds.
+    The process should exit in any of these cases:
+
+    - The node has stopped.
+    - A key store file has been replaced.
+    - All services have been idle for `quiet_s`.
+    - The process has received nothing but health checks, and one of them has succeeded.
     """
     needed_s, request_count = clock(), 0
     while clock() - needed_s < quiet_s:

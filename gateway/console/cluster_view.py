@@ -78,10 +78,11 @@ class ClusterView:
         return len(groups) == len(self.sample.states) and all(each.lag_is_whole for each in groups)
 
     def count_nodes(self, checked: NodeStates) -> NodeStates:
-        """Returns which nodes are up and which are down, from this poll and the last `barnabas doctor` check.
+        """Returns which nodes are up and which are down.
 
-        The poll knows only the brokers that are unfenced or hold replicas. For all other nodes, such as dedicated
-        controllers, the state comes from `checked`, which is the result of `doctor`.
+        The console's poll of the cluster sees only the brokers that are unfenced or hold replicas. The state of all
+        other nodes, such as dedicated controllers, comes from `checked`, the result of the last `barnabas doctor`
+        check.
         """
         listed = {each.id for each in self.snapshot.brokers}
         brokers = listed | list_replica_holders(self.snapshot)

@@ -16,9 +16,12 @@ from client.addresses import Address
 def choose_viewer_address(advertised: Sequence[Address], host_header: str) -> Address:
     """Returns the advertised address that is most likely to work on the browser's machine.
 
-    `host_header` has the host name by which the browser reached this node. If that host is localhost or another
-    loopback name, a loopback address is preferred. Otherwise an address with that host name is preferred, and then any
-    non-loopback address. Among equally good addresses, the first wins.
+    `host_header` has the host name by which the browser reached this node:
+
+    - For localhost or another loopback name, a loopback address is preferred.
+    - For any other name, the first choice is an address with that name, and the second is any non-loopback address.
+
+    Among equally good addresses, the first wins.
     """
     try:
         host = urlsplit(f"//{host_header}").hostname or ""

@@ -47,9 +47,9 @@ class ClientPool:
     def lend_without_limit(self, *, is_for_writing: bool = False) -> Iterator[Client]:
         """Lends a client at once, even if CLIENTS_MAX are in use. The caller must limit its own concurrency.
 
-        Set `is_for_writing` if the client will produce records. If a broker is throttling one of the pool's clients, a
-        producing caller gets that client, and so cannot evade the quota. Other callers never get a throttled client, so
-        the throttling does not delay them.
+        Set `is_for_writing` if the caller will produce records. This matters when a broker is throttling one of the
+        pool's idle clients. A caller that produces gets the throttled client, because a fresh client would evade the
+        quota. Any other caller gets a client that is not throttled, and so is not delayed.
         """
         since, client = self._take(is_for_writing)
         is_usable = False

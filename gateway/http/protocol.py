@@ -1,8 +1,12 @@
 """A subclass of uvicorn's HTTP/1.1 protocol on httptools (llhttp) that fixes three of its shortcomings.
 
-uvicorn's version limits neither the size of headers nor the time that a client may take to send them. And it drops the
-body of a request that offers an upgrade, and Java's HttpClient offers an upgrade to HTTP/2 by default. uvicorn's other
-protocol, on h11, is too slow: a produce request to the REST proxy takes about 50% more CPU time with h11.
+- uvicorn does not limit the size of a request's headers.
+- uvicorn does not limit the time that a client may take to send the headers.
+- uvicorn drops the body of a request that offers a protocol upgrade. Java's HttpClient offers an upgrade to HTTP/2 by
+  default.
+
+uvicorn also has an implementation on h11, but that one is too slow: a produce request to the REST proxy takes about 50%
+more CPU time with it.
 """
 
 from __future__ import annotations

@@ -20,8 +20,9 @@ class HealthCheck:
     async def answer(self, request: Request) -> object:
         """Handles a health check request.
 
-        If the request's login is rejected, the check still runs. The response is then a 401 only if the registry is
-        healthy, and otherwise reports the failure. So a monitor with an outdated password still sees failures.
+        The check runs even if the request's login is rejected, so that a monitor with an outdated password still sees
+        failures. Such a request gets a 401 if the registry is healthy. If the check fails, the response says so, but
+        does not name the cause.
         """
         try:
             if self._authenticator is not None:

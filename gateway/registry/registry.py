@@ -180,10 +180,11 @@ class Registry:
         return await self._change(row, request, body, user) if known is None else known
 
     def _prepare(self, row: Route, call: Call) -> Any:
-        """Answers a write request that needs no write, such as the registration of an existing schema.
+        """Answers a request that would change nothing, such as the registration of an existing schema.
 
-        Returns None if a write is needed. In that case, the leader first does a dry run of the request. The dry run
-        parses and compares the schemas and caches the results, which saves the writer thread that work.
+        Returns None if the request does need a write to `_schemas`. Before returning None, the leader does a dry run of
+        the request. The dry run parses and compares the schemas and caches the results, so the writer thread need not
+        do that work.
         """
         assert row.shortcut is not None
         known = row.shortcut(call)

@@ -3,12 +3,11 @@
 A consumer borrows a thread only for a heartbeat, a rebalance or a *job*, which is an operation such as a commit or a
 seek. It holds no thread while a request waits for records. One timer schedules the heartbeats of all consumers.
 
-An instance belongs to the user that created it: each user has a separate namespace, so nobody else can find the
-instance. An instance ends when it is deleted, when it has had no request for `consumer.instance.timeout.ms`, or when
-the process exits.
+Each user has a separate namespace of instances, so only the user that created an instance can find it. An instance ends
+when it is deleted, when it has had no request for `consumer.instance.timeout.ms`, or when the process exits.
 
-A rebalance takes a thread for each member, and each member fetches its topics' metadata separately. So one group of
-1,000 members on 1,000 partitions overloads a proxy.
+Very large groups are a limit. During a rebalance, every member of the group needs a thread, and fetches its topics'
+metadata separately. One group of 1,000 members on 1,000 partitions overloads a proxy.
 """
 
 from __future__ import annotations

@@ -45,8 +45,8 @@ class Moment(NamedTuple):
     def find_missing(self, values: Iterable[Value | None]) -> set[int]:
         """Returns the ids of the brokers whose data the chart lacks in this time interval.
 
-        `values` has the value of each of the chart's lines in the interval, and each value lists its missing brokers.
-        If no line has a value, the interval's own `missing_brokers` are returned.
+        `values` has one value for each of the chart's lines, and each value lists the brokers that it lacks. The result
+        combines these lists. If all values are None, the result is `self.missing_brokers`.
         """
         if known := list(filter(None, values)):
             return {broker for each in known for broker in each.missing_brokers}

@@ -11,10 +11,11 @@ from gateway.console.charts.drawing import Moment, Timeline
 def fit_timeline(series: ClusterSeries, lines: Collection[Series]) -> Timeline | None:
     """Returns the time span that a page's charts should show, or None if there is no data to show.
 
-    The span does not start before the brokers began to record time series. Normally it also does not start before the
-    first value in `lines`. So the chart of a new topic begins when the topic was created.
+    The span never starts before the brokers began to record time series.
 
-    But if a broker was down or recorded no data just before that first value, the span includes this outage.
+    The lines may also be empty at first, for example because their topic was created only an hour ago. That empty
+    period is left out, up to the last interval that all brokers recorded. If a broker was down or recorded no data
+    between that interval and the first value, the outage stays visible.
     """
     facts = series.list_recorded(), series.list_missing_brokers(), series.list_down_brokers()
     moments = [Moment(*each) for each in zip(series.times_ms, *facts, strict=True)]

@@ -40,9 +40,10 @@ _WINDOW: Final = re.compile(r"([0-9]{1,14})-([0-9]{1,14})")
 def choose_range(text: str, extent: HistoryExtent | None, *, has_live: bool) -> tuple[str, TimeRange | None]:
     """Parses the URL's `range` parameter, and returns the name of the range and its `TimeRange`.
 
-    The `TimeRange` is None for live charts. The default range is a day, or less for a new cluster. If a week is
-    requested but the brokers have recorded at most a day, the `TimeRange` of a day is returned, because it has a higher
-    resolution.
+    The `TimeRange` is None for live charts. The default range is a day, or less for a new cluster.
+
+    A user may choose "week" when the brokers have recorded at most a day. The name is then still "week", but the
+    `TimeRange` is that of "day", which shows the same data at a higher resolution.
     """
     if extent is None or (has_live and text == LIVE):
         return LIVE, None

@@ -1,8 +1,11 @@
-"""Merges the scanned ranges of partitions into one list, ordered by timestamp. Pure.
+"""Merges the records that were scanned in several partitions into one list, ordered by timestamp. Pure.
 
-A record is listed only after every other partition has been scanned up to that record's timestamp. Otherwise later
-records of a quiet partition could appear before earlier records of a busy one. Within a partition, rows stay in offset
-order even if their timestamps are out of order, so that the next page begins where this one ends.
+Partitions are scanned a range of offsets at a time. The scan of a quiet partition may have reached 12:00 while the scan
+of a busy one is still at 11:00. A record from 12:00 cannot be listed yet, because earlier records of the busy partition
+are still to come. So a record is listed only once the scans of all other partitions have reached its timestamp.
+
+The records of one partition stay in offset order, even if their timestamps are out of order. The next page can then
+continue at a single offset in each partition.
 """
 
 from __future__ import annotations
@@ -79,8 +82,8 @@ class Merger:
     def _head(self, number: int) -> tuple[float, bool, int, int] | None:
         """Returns the key by which a partition's next row is sorted in the merge, or None if no rows are left.
 
-        If the partition must be scanned further to find its next row, the key is a lower bound. This bound is based on
-        the timestamp that the scan has reached.
+        The next row may not have been scanned yet. The key then uses the timestamp that the partition's scan has
+        reached, and its second item is True.
         """
         sign = -1 if self._is_backwards else 1
         if rows := self._waiting[number]:

@@ -1,7 +1,8 @@
 """Finds the records of a batch that match a search. Records are searched as they are shown, after decoding.
 
-Nearly all batches have no match, so they are ruled out as cheaply as possible. The first check searches the batch's
-undecoded bytes. The second check searches all of the batch's keys or values together.
+Nearly all batches have no match, so two cheap checks try to rule out a whole batch before its records are searched one
+by one. The first check searches the batch's undecoded bytes. The second searches all of the batch's keys together, and
+likewise its values and its headers.
 """
 
 from __future__ import annotations

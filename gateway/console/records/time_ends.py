@@ -24,10 +24,10 @@ LOOKAHEAD_OFFSETS: Final = 5000
 Timestamps can be out of order, so these offsets may still hold records from before the end time.
 """
 LOOKAHEAD_FETCHES: Final = 4
-"""Limits how far a search with an end time first reads past that time in one partition.
+"""A second limit on how far a search first reads past its end time, in fetches per partition.
 
-The unit is the number of offsets that one fetch covers. With large records, a fetch covers few offsets, and this limit
-is reached before LOOKAHEAD_OFFSETS.
+The first limit, LOOKAHEAD_OFFSETS, counts offsets. If the records are large, reading that many offsets would take many
+fetches, and this limit is reached first.
 """
 SAMPLE_OFFSETS: Final = 100
 

@@ -44,10 +44,12 @@ def marks_of(client: Client, topic: str, positions: Iterable[tuple[int, int]]) -
 
 
 def _take_marks(fetched: Fetched, offsets: deque[int]) -> dict[int, str]:
-    """Finds out from a read_committed fetch which of the records at `offsets` are aborted or pending.
+    """Uses a read_committed fetch to find out which of the records at `offsets` are aborted or pending.
 
-    The result maps the offset of each such record to ABORTED or PENDING, and has no entry for a committed record. Every
-    offset whose state is now known is removed from `offsets`, so that the caller can fetch again for the rest.
+    Returns a map from offset to ABORTED or PENDING. Committed records have no entry.
+
+    One fetch may cover only some of the offsets. The function removes those from `offsets`, and the caller fetches
+    again for the rest.
     """
     if fetched.error_code:
         offsets.popleft()  # Retention has just deleted it.

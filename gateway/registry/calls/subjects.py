@@ -73,9 +73,9 @@ def register(call: Call) -> Outcome[dict[str, Any]]:
 def _receipt(call: Call, schema_request: drafts.RegisterSchemaRequest, stored: Version) -> dict[str, Any]:
     """Builds the response to a schema registration.
 
-    Old clients normally get only the schema id, and newer clients get the whole stored version. Old clients get the
-    whole version too if the stored metadata or rules differ from those in the request, because the client has to run
-    the stored rules.
+    A newer client gets the whole stored version, and an old client normally gets only the schema id. But the stored
+    version may have other metadata or rules than the client sent. Clients have to run the stored rules, so in that case
+    an old client gets the whole version too.
     """
     if call.takes_new_fields or (stored.metadata, stored.rule_set) != (
         schema_request.metadata,

@@ -2,12 +2,15 @@
 
 Only the leader writes to `_schemas`. In each registry, a thread joins the group and sends heartbeats.
 
-The election result expires one session timeout after the last successful heartbeat, because the group may have elected
-another leader by then.
+A registry trusts the election result for one session timeout after its last successful heartbeat. After that, the group
+may have elected another leader.
 
-A registry that finds no other member in the group acts as leader at once, while it is still joining. So its first write
-waits neither for `group.initial.rebalance.delay.ms` nor for a killed predecessor's session to expire. Two registries
-that start together may both lead briefly. That is safe, because the broker serializes their writes (see `topic.py`).
+Joining the group can be slow: the coordinator may wait for `group.initial.rebalance.delay.ms`, or for the session of a
+killed registry to expire. To spare its first write that wait, a registry first looks at the group's members. If none
+has another URL than its own, it acts as leader at once, while it is still joining.
+
+Two registries that start together may then both lead briefly. That is safe, because the broker appends a registry's
+batch only if the other registry has not written meanwhile (see `topic.py`).
 """
 
 from __future__ import annotations

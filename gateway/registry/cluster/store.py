@@ -1,8 +1,12 @@
 """Keeps the registry's state in sync with `_schemas`. Only the thread that reads the topic changes the state.
 
-Two locks guard the state, and the reader thread takes both to change it. The event loop takes only `read_lock`, for
-quick lookups. Threads that parse schemas take only the other lock, `_turn`, so the event loop never waits for them. The
-writer thread keeps `_turn` while it parses a schema, but all other threads release `_turn` during each parse.
+Parsing a schema is slow, and must not delay the lookups on the event loop. So the state has two locks, `read_lock` and
+`_turn`:
+
+- The event loop takes only `read_lock`, for quick lookups.
+- The threads that parse schemas for requests take only `_turn`, and release it during each parse.
+- The writer thread takes only `_turn`, and keeps it during a parse.
+- The reader thread takes both locks to change the state.
 """
 
 from __future__ import annotations

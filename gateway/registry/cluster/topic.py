@@ -1,10 +1,11 @@
 """Creates, checks, reads and writes the single partition of the `_schemas` topic.
 
-Writes are a compare-and-set, built on Kafka's idempotent producer. All Barnabas registries share one producer id. A
-registry gives its batch the sequence number that follows the last sequence number in the topic, as far as this registry
-has read. So the broker appends the batch only if no other registry has written since. Otherwise the broker rejects the
-batch, or treats it as a duplicate. A former leader therefore cannot write from an outdated state, however long it was
-paused.
+A registry computes each write from the records that it has read, so the write must fail if another registry has written
+since. Kafka's idempotent producer provides this compare-and-set, because all Barnabas registries share one producer id.
+
+Suppose that the last record that a registry has read has the sequence number 7. The registry then sends its batch with
+the sequence number 8. If another registry has written meanwhile, 8 is already taken, and the broker rejects the batch
+or ignores it as a duplicate. So a former leader cannot write from an outdated state, however long it was paused.
 """
 
 from __future__ import annotations

@@ -4,12 +4,12 @@ The writer reads the topic to its end, computes the change from that state, and 
 response once the records have been read back. If another Barnabas registry has written meanwhile, the broker rejects
 the batch (see `topic.py`), and the writer starts over.
 
-Confluent's registry and Karapace do not use that conflict check on the broker, so their records can land just before
-our batch. If their records use the same schema id or record key as ours, theirs win. The writer then writes their
-records again, after ours, and starts over.
+The broker does not make that check for Confluent's registry or Karapace, so their records can land just before our
+batch. If one of their records has the same schema id or record key as one of ours, their record wins. The writer writes
+back any of their records that our batch has overwritten, and starts over.
 
-A permanent deletion also stores the highest schema ids, in a `NOOP` record that Confluent's registry and Karapace
-ignore.
+When a schema is deleted permanently, the highest schema ids are stored too, so that no id is reused. They go into a
+`NOOP` record, which Confluent's registry and Karapace ignore.
 """
 
 from __future__ import annotations
@@ -97,13 +97,14 @@ class Writer:
         seen: list[Record],
         until_s: float,
     ) -> bool:
-        """Checks our `batch` for conflicts with records that another registry wrote just before it.
+        """Resolves conflicts between `batch`, which we have just written, and another registry's records.
 
-        `between` maps the keys of those records to their values. The other registry wins a conflict, so if our batch
-        has overwritten any of those records, they are written again.
+        The other registry wrote its records after we had read the topic, but before our batch arrived. `between` has
+        those records, as a map from key to value. The other registry wins a conflict: if our batch has overwritten one
+        of its records, this method writes that record again.
 
-        Returns True if the batch overwrote none of the other registry's records, and none of the batch's own records
-        were rejected.
+        Returns True if our batch stands. Returns False if it overwrote such a record, or if one of our records was
+        rejected when it was read back.
         """
         covered = [
             TopicRecord(key, between[key]) for key, value in batch if between.get(key, value) != value and key != _NOOP

@@ -1,8 +1,9 @@
 """Parses schemas and checks their compatibility on demand, and caches the results.
 
-Callers hold the lock on the registry's state. Inside a `releasing` block, the lock is released during each parse and
-comparison, so that a slow schema delays no other request. The state can then change during any call to the parser, so
-callers must iterate over copies of the state's dicts and lists.
+Callers hold the lock on the registry's state. But a slow schema must not delay other requests. So a caller can open a
+`Parser.releasing` block, in which the parser releases the lock during each parse and comparison. In such a block, any
+call to the parser lets other threads change the state, and the caller must iterate over copies of the state's dicts and
+lists.
 """
 
 from __future__ import annotations
@@ -162,9 +163,9 @@ class Parser:
 
         Returns the first conflict, or None. Raises ApiError.
 
-        `schema` is the parsed form of `new`. This works like `levels.check`, but caches its results. The writer thread
-        handles only one change at a time, and the cache saves it from repeating a comparison that another thread has
-        made.
+        `schema` is the parsed form of `new`. This works like `levels.check`, but caches its results. A registration is
+        checked twice: in a dry run, and then on the writer thread, for which all other changes wait. The cache makes
+        the second check quick.
         """
         if level is Level.NONE:
             return None
@@ -198,8 +199,8 @@ class Parser:
     def forget(self, version: Version) -> None:
         """Clears the caches after `version` was removed from the registry.
 
-        A different schema may later get the same subject and version number. Cached schemas that reference that subject
-        and version number would then be wrong.
+        Schemas reference each other by subject and version number, and a different schema may later be stored under
+        those of `version`. A cached schema that references `version` would then still contain the removed schema.
         """
         self._prints.pop((context_of(version.subject), version.id), None)
         self._kept, self._comparisons = Cache(KEPT_CHARACTERS_MAX), Cache(COMPARISONS_MAX)

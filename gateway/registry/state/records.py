@@ -1,8 +1,8 @@
 """The records of `_schemas`, as Confluent's registry and Karapace read and write them.
 
-Compaction compares the bytes of keys, so key fields are written in Confluent's order. We add no record types of our
-own, because an unknown `keytype` stops Confluent's reader. An empty value counts as a tombstone, because Karapace
-writes tombstones that way.
+- The fields of a key are written in Confluent's order, because compaction compares the bytes of keys.
+- We add no record types of our own, because an unknown `keytype` stops Confluent's reader.
+- An empty value counts as a tombstone, because Karapace writes tombstones that way.
 """
 
 from __future__ import annotations

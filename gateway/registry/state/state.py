@@ -1,8 +1,9 @@
 """The registry's state, built from the records of `_schemas`, with the indexes that the API calls need.
 
-A schema id always belongs to the first schema that was stored with it. A later record with the same id and another
-schema is rejected, as in Confluent's registry. Log compaction would keep the rejected record and drop the accepted one,
-so `repairs` returns records that overwrite the rejected one.
+A schema id always belongs to the first schema that was stored with it. If a later record has the same id and another
+schema, the state rejects that record, as Confluent's registry does. The rejected record is still in the topic, though.
+If an accepted record has the same key, log compaction would drop it and keep the rejected one. To prevent that,
+`repairs` returns records that overwrite the rejected ones.
 
 Schemas are not parsed while the topic is read, unless two records have the same id and different schema texts.
 """

@@ -1,9 +1,12 @@
 """The API v2 calls for consumer instances: create, delete, subscribe, assign, seek and commit.
 
-A partition that is created after the subscription is read from its start. With `read_committed`, `latest` and
-`positions/end` mean the last stable offset, so a consumer later receives all records of a transaction that is still
-open. After an unclean leader election, a consumer rewinds to the offset at which the new leader's log diverges, as
-Java's consumer does. With `auto.offset.reset=none` it gets an error instead, and must seek.
+Where a consumer starts or continues to read:
+
+- A partition that is created after the subscription is read from its start.
+- With `read_committed`, both `latest` and `positions/end` mean the last stable offset. If a transaction is still open,
+  the consumer thus receives all of its records after the commit.
+- After an unclean leader election, the consumer rewinds to the offset at which the new leader's log diverges, as Java's
+  consumer does. With `auto.offset.reset=none` it gets an error instead, and must seek.
 """
 
 from __future__ import annotations
