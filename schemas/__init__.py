@@ -12,9 +12,10 @@ languages. Values are converted from and to JSON in `avro/encoder.py`, `decoder.
 the results with stock clients.
 
 A schema's canonical text must stay identical to Confluent's, because registries that share a topic compare that text.
-But clients cannot load that text if it lists negative constants first in a proto3 enum. The stored text then stays as
-it is, and only the registry's response is corrected (`protobuf/enum_order.py`). `SCHEMA_EXAMPLES=5000` makes the tests
-in `tests/unit/schemas` generate that many random schemas.
+This holds even where clients cannot load Confluent's text, as with a proto3 enum that has negative constants. In that
+case only the registry's response is corrected, and not the stored text (`protobuf/enum_order.py`).
+
+`SCHEMA_EXAMPLES=5000` makes the tests in `tests/unit/schemas` generate that many random schemas.
 """
 
 from __future__ import annotations

@@ -45,9 +45,11 @@ class NotJsonError(InvalidValueError):
 class MismatchError(Exception):
     """Raised when part of a value does not match its schema.
 
-    Inside a union, the error is caught and the next branch is tried. If no branch matches, the error becomes an
-    InvalidValueError. The field's path is collected while the error propagates, and the message is built at the end, so
-    valid values cost nothing extra.
+    A union catches this error, and tries its next branch. An error that reaches the top of the value is converted to an
+    InvalidValueError.
+
+    On the way up, each level adds its field name or index to the error's path. The message is built only at the end. So
+    nothing has to track the path while a valid value is encoded.
     """
 
     def __init__(self, cause: str, *value: object) -> None:

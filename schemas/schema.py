@@ -100,11 +100,12 @@ class Schema(ABC):
             ]
 
     def encode(self, value: Any, message: str | None = None, *, avro_json: bool = False) -> bytes:
-        """Encodes a JSON value as the bytes that follow a record's magic byte and schema id, or raises
-        InvalidValueError.
+        """Encodes a JSON value as the bytes that follow a record's magic byte and schema id. Raises InvalidValueError.
 
-        `message` names the Protobuf message; the default is the first. An Avro schema accepts both plain JSON and
-        Avro's JSON encoding. If a value can be read either way, `avro_json` selects Avro's encoding.
+        For Protobuf, `message` names the message type. The default is the first one in the schema.
+
+        For Avro, the value may be plain JSON or Avro's JSON encoding. Some values are valid in both, with different
+        meanings. They are read as plain JSON, unless `avro_json` is set.
         """
         try:  # A context manager would cost as much as a small record.
             return self._encode(value, message, avro_json)

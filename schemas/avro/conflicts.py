@@ -1,10 +1,9 @@
 """Detects Avro type names that have several different definitions in a schema and its references.
 
-A value is rejected if its meaning depends on which of the definitions is used.
-
-A client keeps only one definition for each name: Java keeps the first that it meets, and confluent-kafka the last.
-Avro's encoding contains no field names, so clients with different definitions can decode the same bytes to different
-values.
+For example, two referenced schemas may each define a record `Address`, with the fields in a different order. A client
+keeps only one definition for each name: Java keeps the first that it meets, and confluent-kafka the last. Avro's
+encoding contains no field names, so these two clients can decode the same bytes to different values. This module has
+the checks that reject such a value.
 """
 
 from __future__ import annotations
@@ -48,11 +47,11 @@ class Conflicts:
                 raise InvalidValueError(f"Clients would read another value. {describe_conflict(name)}")
 
     def check_read(self, data: bytes) -> None:
-        """Raises InvalidValueError if other clients could decode `data` to a different value than this schema does.
+        """Checks that some client would decode `data` as this schema does. Raises InvalidValueError otherwise.
 
-        This can happen if the schema's references define one type name in several ways. The data is decoded with each
-        conflicting definition, and the definitions that fail are ignored. If any succeed, one of them must give the
-        same value as this schema's own definition.
+        The schema's references may define one type name in several ways, and a client uses just one of these
+        definitions throughout. So this method decodes `data` once with each definition. The check passes if one of the
+        results equals this schema's own result, or if none of the definitions can decode `data`.
         """
         own = self._read(self._own, data)
         for name, decoders in self._decoders.items():

@@ -1,8 +1,11 @@
 """Converts JSON values to Avro's binary encoding. A conversion function is built for each type on first use.
 
-Two JSON conventions are accepted. In *plain JSON*, a union is its bare value, and a logical type is readable text such
-as "2026-01-31". In *Avro's JSON encoding*, a union is `{"branch": value}`, and a logical type is its underlying number
-or bytes. In both, bytes are a string with one character, U+0000 to U+00FF, for each byte.
+Two JSON conventions are accepted:
+
+- In *plain JSON*, a union is its bare value, and a logical type is readable text such as "2026-01-31".
+- In *Avro's JSON encoding*, a union is `{"branch": value}`, and a logical type is its underlying number or bytes.
+
+Both conventions write bytes as a string, with one character from U+0000 to U+00FF for each byte.
 """
 
 from __future__ import annotations

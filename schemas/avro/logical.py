@@ -60,10 +60,10 @@ def logical_type(type_: Type) -> str | None:
 
 
 def text_reader(type_: Type, avro_json: bool) -> Callable[[Any], str | None] | None:
-    """Returns a function that formats a logical type's raw integer or bytes as text, or None if the type has no text
-    form.
+    """Returns a formatter that turns a logical type's raw integer or bytes into text, such as "2026-01-31".
 
-    The function returns None for a value that cannot be formatted, such as a date after the year 9999.
+    Returns None if the type has no text form. The formatter itself returns None for a value that it cannot format, such
+    as a date after the year 9999.
     """
     name = logical_type(type_) or ""
     if avro_json:
@@ -80,10 +80,10 @@ def text_reader(type_: Type, avro_json: bool) -> Callable[[Any], str | None] | N
 
 
 def text_parser(type_: Type, avro_json: bool) -> Callable[[Any], Any] | None:
-    """Returns a function that parses a logical type's readable form into its raw integer or bytes, or None if the type
-    has no such form.
+    """Returns a parser that turns a logical type's readable form, such as "2026-01-31", into its raw integer or bytes.
 
-    The function passes raw values through unchanged, and raises MismatchError for invalid ones.
+    Returns None if the type has no readable form. The parser passes a value that is already raw through unchanged, and
+    raises MismatchError for an invalid value.
     """
     name = logical_type(type_) or ""
     if name == "decimal":
@@ -166,10 +166,11 @@ def _decimal_text(scale: int, raw: bytes) -> str | None:
 
 
 def _padded_if_numeric(raw: bytes) -> str | None:
-    """Returns a decimal's raw bytes as a string that cannot be mistaken for digits, or None if no change is needed.
+    """Formats a decimal's raw bytes for Avro's JSON encoding, if they would otherwise look like a number.
 
-    For example, the single byte 0x31 is the value 49, but as a string it reads "1". The result has a zero byte in
-    front, which removes the ambiguity without changing the value.
+    That encoding writes each byte as one character. The decimal 49 is the single byte 0x31, so it would be written as
+    "1", and could be mistaken for the number 1. This function puts a zero byte in front, which does not change the
+    decimal's value. Returns None if the bytes do not look like a number.
     """
     text = raw.decode("latin-1")
     return f"\0{text}" if _NUMERIC.fullmatch(text) else None

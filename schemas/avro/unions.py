@@ -1,9 +1,14 @@
-"""Chooses the branch of an Avro union for a JSON value. The decoder uses the same rules to decide whether a value must
-be wrapped in its branch's name.
+"""Chooses the branch of an Avro union for a JSON value.
 
-A value without a branch name is assigned to the branch that it fits. If a number fits several branches, `_rank` chooses
-one. If an object fits several records, the record that needs no default values is chosen. Any other tie is ambiguous,
-and the value must then be written as `{"branch": value}`.
+A value may name its branch, as in `{"branch": value}`. A bare value goes to the branch that it fits. If it fits several
+branches:
+
+- For a number, `_rank` chooses among the numeric types.
+- For an object, a record that has exactly the object's fields beats a record that would need default values.
+- Any other tie is an error, and the value must name its branch.
+
+The decoder uses the same rules. It names a value's branch only if the bare value would not be encoded with that branch
+again.
 """
 
 from __future__ import annotations
@@ -101,12 +106,11 @@ class Union:
             return True
 
     def find_branch(self, value: Any) -> tuple[str, Any]:
-        """Finds the union branch of a decoded value, and returns (branch name, bare value).
+        """Finds the union branch of a decoded value, and returns (branch name, value without a wrapper).
 
-        The bare value has no `{"branch": ...}` wrapper.
-
-        A decoded record has all its fields, so the branch can usually be found by comparing field names, without
-        encoding the value.
+        The decoder may have wrapped the value as `{"branch": value}`, which names the branch. Otherwise the value's
+        Python type usually shows the branch, or its field names do, because a decoded record has all its fields. If
+        several branches remain, the value is encoded with each of them as a trial.
         """
         indexes = self._candidates.get(type(value), [])
         if isinstance(value, dict):

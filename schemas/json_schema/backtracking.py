@@ -1,10 +1,10 @@
 """Estimates how much memory the matching of a regular expression can take.
 
-The estimate is needed because the `regex` library can limit only the time of a match.
+The `regex` library can limit the time of a match, but not its memory.
 
-`regex` keeps a backtracking point for each group, alternative and repetition that it passes. Only a repeated group
-makes the number of these points grow with the text: `[a-z]*` keeps one point for any text, and `(a|b)*` three per
-character.
+The memory goes into backtracking points: `regex` saves one for each group, alternative and repetition that it passes.
+Their number grows with the length of the text only if the pattern repeats a group. For example, `[a-z]*` needs one
+point for any text, but `(a|b)*` needs three points per character.
 """
 
 from __future__ import annotations

@@ -65,8 +65,10 @@ class _Comparison:
     def run(self, reader: Node, writer: Node) -> list[Fault]:
         """Compares two JSON Schemas, and returns the incompatibilities.
 
-        In recursive schemas, comparing two subschemas can lead back to the same pair. That pair is then assumed to be
-        compatible. If the assumption proves wrong, the whole comparison is repeated.
+        In recursive schemas, the comparison of two subschemas can reach the same two subschemas again before it has a
+        result. To end the recursion, it assumes there that they are compatible. If they turn out to be incompatible,
+        other results may be wrong too. So before the schemas are reported as compatible, the comparison is repeated
+        without the wrong assumption.
         """
         while True:
             faults = finish(self._compare(reader, writer))
@@ -160,14 +162,14 @@ class _Comparison:
     ) -> Walk[bool]:
         """Tries to pair the writer's branch `index` with a compatible branch of the reader's schema.
 
-        A branch is one entry of an `anyOf`, `oneOf` or `allOf`. Returns whether a pair was found.
+        A branch is one entry of an `anyOf`, `oneOf` or `allOf`. `partners` has the pairs so far, as a map from reader
+        index to writer index. Returns whether a pair was found.
 
-        This is the augmenting-path step of a maximum bipartite matching, so it may rearrange earlier pairs. `partners`
-        has the pairs so far, as a map from reader index to writer index.
-
-        Branches mostly keep their order between versions. So the search starts after the reader branch that was paired
-        last, and tries unpaired branches first.
+        The search tries the unpaired reader branches first. If none is compatible, it tries to free a paired one, by
+        finding another partner for the writer branch that has it. This is the augmenting-path step of a maximum
+        bipartite matching.
         """
+        # Branches mostly keep their order between versions, so start after the reader branch that was paired last.
         start = next(reversed(partners), -1) + 1
         for taken in (False, True):
             for other in chain(range(start, len(reader.branches)), range(start)):
@@ -185,8 +187,8 @@ class _Comparison:
     def _cause(self, reader: Shape, writer: Shape, partners: dict[int, int]) -> Walk[Fault | None]:
         """Explains why a branch of the writer's schema could not be paired with any branch of the reader's schema.
 
-        The function takes the first unpaired writer branch for which the reader has an unpaired branch of the same
-        kind. It compares the two, and returns an incompatibility between them, or None.
+        This method looks for an unpaired writer branch and an unpaired reader branch of the same kind, such as two
+        objects. It returns the first incompatibility between the two, or None if it finds no such branches.
         """
         matched = set(partners.values())
         free = [self._shapes.of(each) for index, each in enumerate(reader.branches) if index not in partners]
@@ -396,8 +398,8 @@ def _rest(shape: Shape) -> tuple[Node | None, Node | None]:
     """Returns the two subschemas that apply to the undeclared members of an object or array.
 
     For an object, they are (`additionalProperties`, `unevaluatedProperties`). For an array, they are the corresponding
-    keywords for items. A missing keyword gives None. The first item is also None if the keyword's value is `true`,
-    because `true` allows everything, as a missing keyword does.
+    keywords for items. A missing keyword gives None. `"additionalProperties": true` and its counterpart for arrays also
+    give None, because they allow everything, as a missing keyword does.
     """
     if shape.kind == "object":
         additional, unevaluated = shape["additionalProperties"], shape["unevaluatedProperties"]

@@ -1,9 +1,13 @@
 """Converts JSON subschemas to *shapes*, the simplified form that the compatibility check compares.
 
-Each shape has exactly one kind, such as string or `anyOf`, because Confluent's rules compare only shapes of the same
-kind. A subschema with several kinds of constraints becomes an `allOf` of them, and a list of types becomes an `anyOf`.
-For example, `{"type": "string", "enum": [..]}` becomes an `allOf` with two branches, so error messages about that
-schema mention branches.
+Confluent's rules compare only subschemas of the same kind, such as two strings or two `anyOf`s. But one subschema can
+mix several kinds, so it is split into shapes of exactly one kind each:
+
+- A list of types becomes an `anyOf`, with a branch for each type.
+- Several kinds of constraints become an `allOf`, with a branch for each kind.
+
+For example, `{"type": "string", "enum": [..]}` becomes an `allOf` of a string and an enum. That is why error messages
+can mention branches that the user never wrote.
 """
 
 from __future__ import annotations

@@ -1,9 +1,10 @@
-"""Moves a proto3 enum's zero constant back to the front, if normalization has sorted negative constants before it.
+"""Moves the zero constant of a proto3 enum back to the front, in a schema text that is sent to a client.
 
-The registry must store the normalized text exactly as Confluent's registry prints it, because schema ids and lookups
-depend on that text. But protoc and the Protobuf runtimes require the zero constant to come first. So the text is
-corrected when it is sent to a client. The correction edits the text directly, because the registry serves stored
-schemas without parsing them.
+Normalization sorts an enum's constants by number, so negative constants end up before zero. But protoc and the Protobuf
+runtimes require the zero constant to come first. The stored text cannot be corrected: schema ids and lookups depend on
+it, so it must be exactly what Confluent's registry prints. Only the response is corrected.
+
+This module edits the text directly, because the registry serves stored schemas without parsing them.
 """
 
 from __future__ import annotations

@@ -93,9 +93,10 @@ class Codec:
     def decode(self, data: bytes, json_names: bool) -> Any:
         """Decodes message indexes and a message to a JSON value.
 
-        `encode` assumes by default that a value is of the first message type in the .proto file. A value of another
-        type could be mistaken for that type if the first type has all of the value's fields. Such a value gets an
-        `@type` key that names its real type.
+        The JSON may later be passed to `encode`, which by default uses the first message type in the .proto file. If
+        the message has another type, `encode` normally fails on an unknown field. But if the first type also has all of
+        the JSON's fields, `encode` could silently use the wrong type. In that case the JSON gets an `@type` key that
+        names the real type.
         """
         try:
             indexes, start = _read_indexes(data)
