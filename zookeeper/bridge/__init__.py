@@ -6,13 +6,15 @@
                                                elections.py, all of them pure
 
 Start with `bridge.py`. A bridge keeps all its state in the cluster or in ZooKeeper, so it can stop at any moment, and
-another bridge can continue. Under the znode `SEEN`, the bridge keeps a copy of the data that it has processed. If a
-znode differs from its copy, a tool has changed the znode. If the znode matches its copy but not the cluster, the znode
-is stale.
+another bridge can continue.
 
-If the cluster and a tool change the same thing, the cluster normally wins. For settings it is the reverse: the tool's
-value overrides the cluster's. The bridge never writes to a ZooKeeper path that holds an Apache Kafka cluster's
-metadata, so that a migrated cluster can still be rolled back.
+When a znode disagrees with the cluster, the bridge must know which side has changed. So it keeps copies of the data
+that it has processed, under the znode `SEEN`. If a znode differs from its copy, a tool has edited it. If it still
+matches its copy, the cluster has changed. If both sides have changed the same thing, the cluster wins, except that a
+tool's edit of a setting overrides the cluster's value.
+
+The bridge never writes to a ZooKeeper path that holds an Apache Kafka cluster's metadata, so that a migrated cluster
+can still be rolled back.
 
 Topic settings are read at 200 topics per second. The bridge's start time and memory grow with the number of partitions.
 """

@@ -1,7 +1,8 @@
 """Reads a snapshot of the cluster from its brokers.
 
-DescribeConfigs responses are large, because they contain all settings of a topic or broker. So each poll reads settings
-only for the topics and brokers that are new or were just altered, and for a few more that take turns from poll to poll.
+DescribeConfigs responses are large, because they contain all settings of a topic or broker. So settings are cached, and
+a poll reads them only for the topics and brokers that are new or that the bridge has just altered. To notice changes by
+other clients, each poll also rereads the settings of some of the rest, in rotation.
 """
 
 from __future__ import annotations

@@ -109,8 +109,9 @@ class Session:
     def _read_ownership(self) -> Tree:
         """Reads the znodes that show whether a bridge or Apache Kafka owns this ZooKeeper path.
 
-        A bridge writes its marker znode before any other znode, so the marker is read last here. If the marker does not
-        exist even then, the znodes that were read earlier cannot have come from a bridge.
+        A bridge's znodes look like Kafka's, apart from the marker znode BRIDGE, which a bridge writes first. Another
+        bridge may be starting right now, so this method reads the marker last. If the marker is still missing then,
+        none of the znodes that were read before it came from a bridge.
         """
         ids = [f"{BROKERS}/{name}" for name in self._names(BROKERS)]
         topics = {topic_path(name): Node() for name in self._names(TOPICS)}

@@ -1,8 +1,8 @@
 """Keeps the bridge's copy of its znodes up to date.
 
-All znodes are read at the start, and again after a lost connection. Apart from that, a poll needs only a few requests:
-it lists children, and reads the znodes whose watches have fired. Config znodes are read when /config/changes announces
-a change, as ZooKeeper-mode brokers did.
+All znodes are read at the start, and again after a lost connection. Any other poll needs only a few requests: it lists
+the children of some znodes, and reads the znodes whose watches have fired. Config znodes have no watches. Like a
+ZooKeeper-mode broker, the bridge rereads one when a tool announces the change under /config/changes.
 """
 
 from __future__ import annotations

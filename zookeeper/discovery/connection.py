@@ -1,12 +1,11 @@
 """A node's blocking connection to ZooKeeper, for the znodes by which nodes find each other (`roster.py`).
 
-After any failure, the next call creates a new kazoo client. The old client is not reused. A ZooKeeper that has lost its
-data would reject it forever, because that client has seen a higher transaction id than the server has.
+After any failure, the next call creates a new kazoo client, because ZooKeeper may have lost its data. The old client
+would then have seen a higher transaction id than the server has, and the server would reject it forever.
 
-With `zookeeper.set.acl=true`, only the node's own login may change the znodes that it creates. Otherwise new znodes
-inherit their parent's ACL. That ACL cannot always be copied in full, because ZooKeeper hides other users' password
-digests from a client without the ADMIN permission. Those users are then left out with a warning, and everyone who may
-create znodes gets ADMIN.
+With `zookeeper.set.acl=true`, only the node's own login may change the znodes that it creates. Otherwise a new znode
+gets its parent's ACL, as far as ZooKeeper lets the node read that ACL. `inherit_acl` explains what happens to the
+entries that ZooKeeper hides.
 """
 
 from __future__ import annotations
@@ -113,9 +112,9 @@ class ZooKeeperConnection:
     def _occupant(self, client: KazooClient) -> tuple[bool, str | None]:
         """Returns (whether an Apache Kafka cluster uses this ZooKeeper path, the cluster id in /cluster/id or None).
 
-        The znodes of a Barnabas bridge look like Kafka's, apart from a marker znode. A bridge writes the marker first
-        and removes it last. So the marker is read both before and after the other znodes, in case a bridge starts or
-        stops in between.
+        A Barnabas bridge writes the same znodes as Kafka, and only its marker znode tells the two apart. A bridge
+        creates the marker first and removes it last. It may start or stop while this method is reading, so the marker
+        is read twice: before and after the other znodes. If either read finds it, there is a bridge.
         """
         before = client.exists_async(self._root + ACTIVE), client.exists_async(self._root + BRIDGE)
         cluster = client.get_async(self._root + CLUSTER_ID)

@@ -83,8 +83,8 @@ class Presence(Struct, frozen=True):
     """The tokens (random ids) of the other starting processes that this process has seen in ZooKeeper.
 
     Processes use this field to prove to each other that they are alive. A znode alone is no proof, because it outlives
-    a killed process for a while. When process A finds its own token in process B's `seen`, it knows that B has run
-    since A started.
+    a killed process for a while. But process A chooses a new token when it starts. So if A finds that token in the
+    `seen` of process B, then B was still alive after A had started.
     """
 
 

@@ -1,14 +1,15 @@
 """Decides a running node's next step, from its role in the quorum and the contents of ZooKeeper.
 
-This module does no I/O.
+This module does no I/O. It also handles two unusual situations.
 
-Two unusual situations are handled here. In the first, ZooKeeper loses its data while the running cluster cannot reach
-ZooKeeper, and a node with an empty disk founds a second cluster. If the original cluster reconnects within ten minutes,
-the second cluster's nodes stop, and keep their data. If it reconnects later, both clusters keep running.
+A second cluster appears. ZooKeeper loses its data while the running cluster cannot reach it. A node with an empty disk
+then finds no cluster in ZooKeeper, and founds a second one. If the original cluster reconnects within ten minutes, the
+second cluster's nodes stop, and keep their data. If it reconnects later, both clusters keep running.
 
-In the second situation, two of three voters have lost their disks. After 10 s, the third voter makes itself the only
-voter. A broker stops if it has applied metadata changes that this voter lacks. After a restart, the broker follows the
-quorum, and marks the topics that the quorum does not know as stray.
+Two of three voters come back with empty disks, so no leader can be elected. After 10 s, the third voter makes itself
+the only voter. Its log may lack the latest metadata changes, which are then lost. A broker that has already applied
+those changes stops. After a restart, that broker uses the remaining voter's metadata, and marks any topics that are
+missing from it as stray.
 """
 
 from __future__ import annotations
@@ -115,12 +116,12 @@ def _beside_other(own: NodeState, view: View, theirs: Roster) -> Step:
 
 
 def _lost_majority(own: NodeState, view: View, roster: Roster) -> dict[int, str]:
-    """Returns the voters that have lost their disks, but only if this node is the only voter that still has data.
+    """Returns the other voters if all of them have lost their disks, and this node is the only voter with data.
 
-    That happens if all other voters have restarted with empty disks. The result maps their node ids to their old
-    directory ids. In any other situation, the result is empty.
+    The result maps their node ids to their old directory ids. In any other situation, the result is empty.
 
-    The voters are listed both in the metadata log and in ZooKeeper. Either list may be outdated, so both are checked.
+    The metadata log and ZooKeeper each have a list of the voters, and either list may be outdated. So the condition
+    must hold for both lists.
     """
     is_voter = own.voters.get(own.node_id) == own.presence.directory
     if not is_voter or own.leaderless_s < LEADERLESS_S or any(each.leads for each in view.others):

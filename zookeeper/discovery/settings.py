@@ -123,8 +123,9 @@ _USUAL_MAP: Final = str(BROKER_KEYS[PROTOCOL_MAP].default_text)
 def _find_controller_listener(texts: Mapping[str, str]) -> str:
     """Returns the name of the listener that the settings open for the controller, or "" if there is none.
 
-    Old files may have a controller.listener.names left over from an earlier attempt to use KRaft. That setting counts
-    only if it names a listener that is neither the only one nor the inter-broker listener.
+    An old file may still set controller.listener.names, from an earlier attempt to use KRaft. So the name in that
+    setting is used only if it appears in `listeners`, is not the only listener there, and is not the inter-broker
+    listener.
     """
     name = texts.get(NAMES, "").partition(",")[0].strip().upper()
     opened = {entry.partition(":")[0].strip().upper() for entry in texts.get("listeners", "").split(",")} - {""}
@@ -137,10 +138,10 @@ def _find_endpoint(endpoints: Sequence[Endpoint], name: str) -> Endpoint | None:
 
 
 def _with_inter_broker_listener(broker: OldBroker) -> OldBroker:
-    """Returns the broker's settings, with an inter-broker listener chosen if the settings imply none.
+    """Returns the broker's settings, with an inter-broker listener added if they have none.
 
-    That is the case if the settings name no inter-broker listener, and also lack the default, a PLAINTEXT listener. The
-    listener INTERNAL is then chosen if it exists, and otherwise the first listener.
+    Settings that name no inter-broker listener normally use the listener PLAINTEXT. If there is no such listener
+    either, this function chooses the listener INTERNAL, or else the first listener.
     """
     names = [each.listener_name for each in broker.listeners]
     if not names:
@@ -162,8 +163,8 @@ def _number(texts: Mapping[str, str], key: str, default: int) -> int | None:
 def _replicas(brokers: int, given: Mapping[str, str]) -> dict[str, str]:
     """Returns default replication settings for the internal topics, according to the number of brokers.
 
-    A fixed default would not work. Some container images default to 1 replica and others to 3, and configurations
-    written for either kind of image must work.
+    Some container images default to 1 replica and others to 3, and configurations written for either must work. A fixed
+    3 would break a single broker, and a fixed 1 would leave a cluster's internal topics unreplicated.
     """
     count = str(min(brokers, 3))
     found = {"offsets.topic.replication.factor": count}

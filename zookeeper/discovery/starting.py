@@ -1,11 +1,11 @@
 """Decides whether a starting node founds a cluster, joins one, waits, or refuses to start.
 
-The decision depends on the node's disk and on the contents of ZooKeeper.
+The decision depends on the node's disk and on the contents of ZooKeeper. A node refuses to start if its id is in use,
+or if the ZooKeeper path belongs to Apache Kafka or to another cluster.
 
 A node without `broker.id` is assigned an id above `reserved.broker.max.id`. If such a node loses its disk, it is
 recognized by its advertised address, and gets the same id again. This does not work if that address has changed, or is
-a container's IP address. A node refuses to start if its id is in use, or if the ZooKeeper path belongs to Apache Kafka
-or to another cluster.
+a container's IP address.
 """
 
 from __future__ import annotations
@@ -19,10 +19,11 @@ from zookeeper.discovery.roster import Member, Presence, Roster, View, lost_vote
 
 OWN_CHROOT: Final = "give this cluster a chroot of its own: zookeeper.connect=HOST:PORT/NAME"
 UNNAMED_DELAYS: Final = 6
-"""The factor by which a node with an empty disk waits longer than normal before it replaces the old cluster.
+"""How many times longer than normal a node waits to found a new cluster if old voters may still have their disks.
 
-The longer wait applies if the node cannot tell whether all old voters have lost their disks. That happens when some
-starting nodes have no id yet, because each of them may be either a returning voter or an additional node.
+A node replaces the cluster in ZooKeeper once all of that cluster's voters have come back with empty disks. But a node
+without `broker.id` may come back unrecognized, with no id. It could be one of the voters, or just an additional node
+while the voter is still down. The longer wait gives such a voter time to appear.
 """
 
 
@@ -52,10 +53,10 @@ class FoundCluster(NamedTuple):
     node_id: int
     roster: Roster
     delays: int = 1
-    """How long the node must keep reaching this same decision before it founds the cluster, as a multiple of the normal
-    wait.
+    """How long the node waits before it founds the cluster, as a multiple of the normal wait.
 
-    The wait gives nodes that have data from an existing cluster time to appear.
+    The wait gives nodes that have data from an existing cluster time to appear. It starts over if a poll of ZooKeeper
+    leads to a different decision.
     """
 
 

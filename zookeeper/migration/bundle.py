@@ -1,9 +1,11 @@
 """Writes the migration's output directory: node-ID.properties for each node, and one metadata snapshot for all nodes.
 
 The snapshot is in Raft's format. Each node copies the snapshot into its metadata log at its first start (takeover.py),
-and so all voters begin with the same committed records. The snapshot's epoch is higher than any controller epoch of the
-old cluster. Likewise, `--undo` stores a controller epoch in ZooKeeper that is higher than any KRaft epoch. So a higher
-epoch always means more recent metadata, in a snapshot or in a metadata log.
+and so all voters begin with the same committed records.
+
+A cluster may be migrated, rolled back and migrated again, and its epochs keep growing throughout. The snapshot's epoch
+is one above the controller epoch in ZooKeeper, and `--undo` writes the last KRaft epoch back as the controller epoch.
+So of two snapshots or metadata logs, the one with the higher epoch is always the more recent.
 """
 
 from __future__ import annotations

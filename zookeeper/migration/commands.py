@@ -55,13 +55,11 @@ AT_ONCE: Final = 32
 class Departure(NamedTuple):
     """The status of a cluster that has already been migrated out of ZooKeeper.
 
-    `barnabas migrate zookeeper` prints this status in place of a migration plan.
+    `barnabas migrate zookeeper` prints this status in place of a migration plan. A new plan could be wrong, because
+    ZooKeeper has only the metadata from the time of the migration, and the KRaft nodes may have run since.
 
-    ZooKeeper still has the metadata from the time of the migration. A new plan based on that metadata would be out of
-    date once a KRaft node has run.
-
-    KRaft nodes do not register in ZooKeeper, so they are detected indirectly. If an old broker is not registered, but
-    something responds at its address, the responder is assumed to be a KRaft node.
+    KRaft nodes do not register in ZooKeeper, so the command looks for them at the old brokers' addresses. If something
+    responds there, and the old broker is not registered in ZooKeeper, it is assumed to be a KRaft node.
     """
 
     since: str
@@ -202,9 +200,9 @@ def undo(
 ) -> None:
     """Rolls a stopped cluster back to its old ZooKeeper-mode brokers.
 
-    `configs` are the KRaft nodes' property files. They may include the old brokers' files, whose
-    `password.encoder.secret` is needed to encrypt passwords in ZooKeeper. `copies` are metadata logs copied from other
-    hosts.
+    `configs` are the KRaft nodes' property files. The old brokers' files may be among them too, to supply the
+    `password.encoder.secret` with which passwords are encrypted in ZooKeeper. `copies` are the paths of metadata logs
+    that were copied from other hosts.
 
     Raises MigrationError or OSError.
     """

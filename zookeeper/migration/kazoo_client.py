@@ -86,12 +86,13 @@ def new_client(address: str, login: Login, session_s: float, retry: KazooRetry |
 def inherit_acl(client: KazooClient, parent: Sequence[ACL]) -> list[ACL]:
     """Returns the ACL for a new znode, based on the ACL that this client has read from the parent znode.
 
-    ZooKeeper masks each digest entry as `USER:x` for a client without the ADMIN permission (ZOOKEEPER-1392). A copy of
-    a masked entry would match nobody. So the client's own digest is filled in again, and the other masked entries are
-    left out.
+    The new znode should get the same ACL. But if this client lacks the ADMIN permission, ZooKeeper masks each digest
+    entry as `USER:x` (ZOOKEEPER-1392), and a copy of a masked entry would match nobody. This function restores the
+    client's own entry from its password. It leaves out the other masked entries, with a warning.
 
-    If any entry is left out, identities that may create znodes get ADMIN, so that someone can still change the ACL.
-    This gives them no new power, since they could have created the znode with any ACL.
+    The users who were left out may have been the only ones who can change the ACL. So in that case, everyone with the
+    CREATE permission also gets ADMIN. This gives them no new power, since they could have created the znode with any
+    ACL.
     """
     logins = (text.partition(":") for scheme, text in client.auth_data if scheme == "digest")
     own = {f"{user}:x": make_digest_acl_credential(user, password) for user, _, password in logins}

@@ -105,8 +105,11 @@ def config_nodes(
 ) -> Iterator[tuple[str, bytes]]:
     """Yields (path, data) for the config znodes of topics and brokers that a rollback writes.
 
-    Two things are kept from the existing znodes: all settings of brokers that are not in `brokers`, and settings that
-    only ZooKeeper-mode Kafka knows. The Barnabas settings in `own_keys` are not written.
+    The data normally comes from the KRaft settings in `resources`, with three exceptions:
+
+    - The znode of a broker that is not in `brokers` stays as it is.
+    - Settings that only ZooKeeper-mode Kafka knows are kept from the existing znode.
+    - The Barnabas settings in `own_keys` are not written.
     """
     now = {_path_of(resource): config for resource, config in resources.items() if resource.type in _ROOTS}
     paths = {f"{BROKER_CONFIGS}/{name}" for name in tree.children(BROKER_CONFIGS)}
