@@ -44,7 +44,8 @@ def _read_limit(root: Path, _period: int) -> int:
 def _list_limit_files(root: Path) -> Iterator[Path]:
     """Yields the paths of the files that hold the memory limits of this process's cgroup and its parent cgroups.
 
-    The parents' limits apply to the process too. In a container, only the topmost cgroup folder may exist.
+    The parents' limits apply to the process too. Some of the paths may not exist: a container may see only the topmost
+    cgroup folder.
     """
     try:
         lines = os.fsdecode((root / "proc/self/cgroup").read_bytes()).splitlines()

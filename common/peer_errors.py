@@ -58,12 +58,13 @@ class PeerErrorLog:
     ) -> None:
         """Records an ongoing error with a peer, and logs it if a log message is due.
 
-        `subject` and `cause` together form a sentence, such as "controller 2 at host:9093" and "cannot be reached". An
-        ongoing error is normally logged once a minute. A changed `cause` is logged sooner, but a changed `detail` is
-        not.
+        `subject` and `cause` together form a sentence, such as "controller 2 at host:9093" and "cannot be reached".
+        `detail` is appended to that sentence. The same `key` and `cause` are logged at most once a minute, even if
+        `detail` changes.
 
-        By default, an error's duration counts from the first report with its `key`. If unrelated errors share a key,
-        pass the real duration as `lasted_s`. Otherwise several brief errors would look like one long error.
+        An error is logged only after it has lasted for `log_after_s`, counted from the first report with its `key`. If
+        unrelated errors share a key, several brief ones would thus look like one long error. In that case, pass the
+        real duration as `lasted_s`.
         """
         now_s = self._now_s()
         self._forget(now_s)

@@ -117,9 +117,9 @@ def _select_key_in_handshake(
 ) -> None:
     """Makes a client context choose among several keys when the server requests a certificate.
 
-    Python has no callback for choosing a client certificate. It does have a message callback, which sees each handshake
-    message before OpenSSL acts on it. So each key gets its own TLS context. When the server's CertificateRequest
-    arrives, the callback switches the connection to the context with the matching key.
+    Python has no callback for choosing a client certificate, so this function builds a separate TLS context for each
+    key. It then installs a message callback, which sees each handshake message before OpenSSL acts on it. When the
+    server's CertificateRequest arrives, the callback switches the connection to the context with the matching key.
     """
     chains, others = [[read_pem(each) for each in keys[0].certificates]], []
     for key in keys[1:]:

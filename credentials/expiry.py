@@ -25,8 +25,10 @@ def find_expiries(stores: Stores) -> tuple[Expiry, ...]:
     """Returns when the key store's certificate expires, and when the first of the required CA certificates expires.
 
     A trust store often holds expired CAs that nobody uses, or both the old and the renewed certificate of a CA. Such
-    certificates must not cause a warning. So for each issuer in the key's chain, only that issuer's newest certificate
-    counts. The trust store as a whole counts as valid until its last certificate expires.
+    certificates must not cause a warning. So only these CA certificates count as required:
+
+    - For each issuer in the key's chain, that issuer's newest certificate.
+    - The trust store's certificate that expires last, because after that the store trusts nobody.
     """
     return _find_expiries(tuple(stores.key.certificates if stores.key else ()), tuple(stores.trusted or ()))
 

@@ -1,8 +1,8 @@
 """Decides which certificates to trust in HTTPS requests to an OAuth token issuer.
 
-As in Apache Kafka, the login module's `ssl.*` options determine the trusted certificates. If there are no such options,
-the system's CAs are trusted. The CAs in `ssl.truststore.*` are then trusted too, because they often sign the
-certificate of a company's own token issuer. Counterpart: JaasOptionsUtils.createSSLSocketFactory.
+If the login module has `ssl.*` options, they determine the trusted certificates, as in Apache Kafka. Otherwise both the
+system's CAs and the CAs in `ssl.truststore.*` are trusted. The trust store is included because a company often uses the
+same CA for Kafka and for its own token issuer. Counterpart: JaasOptionsUtils.createSSLSocketFactory.
 """
 
 from __future__ import annotations

@@ -58,9 +58,11 @@ def parse_request(message: bytes, *, is_tls_1_3: bool) -> CertificateRequest:
 def select_key(chains: Sequence[Sequence[Certificate]], request: CertificateRequest, now: datetime) -> int:
     """Returns the index of the certificate chain that the client should present.
 
-    Unlike Java, this prefers a certificate that is currently valid. If no chain matches the request, the result is 0.
-    Presenting the first chain anyway gives a more helpful error: the server reports an unknown CA rather than a missing
-    certificate.
+    If several chains match the request, one with a currently valid certificate is preferred. Java has no such
+    preference.
+
+    If no chain matches, the result is 0, so the client presents its first chain anyway. The server then reports an
+    unknown CA, which is more helpful than an error about a missing certificate.
     """
     fitting = [
         index

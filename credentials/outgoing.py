@@ -59,9 +59,10 @@ class Outgoing:
     ) -> None:
         """Prepares the credentials for a security protocol. Raises CredentialsError if the properties are unusable.
 
-        `login`, if given, replaces the SASL login that the properties describe. `run` runs blocking work on a thread,
-        for callers on an event loop. Pass `stores` if the key and trust stores have already been read. `now_ms` gives
-        the current time, which is needed to prefer a valid key over an expired one.
+        - `login`, if given, replaces the SASL login that the properties describe.
+        - `run` runs blocking work on a thread, for callers on an event loop.
+        - `stores` has the key store and the trust store, if the caller has already read them.
+        - `now_ms` gives the current time, which is needed to prefer a valid key over an expired one.
         """
         self.protocol = protocol
         self._read = read

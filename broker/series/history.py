@@ -1,8 +1,8 @@
-"""A broker's time series in memory: ring buffers of periods, the topic and group names, and the broker's start times.
-Does no I/O.
+"""A broker's time series in memory, with the names of their topics and groups, and the broker's start times.
 
-A period's slot in its ring buffer is computed from its time. So while the clock is wrong, only the slots written during
-that time are overwritten. If a minute occurs twice because the clock was set back, its counts are added up.
+This module does no I/O. The values of each minute or quarter of an hour go into a ring buffer, in a slot that is
+computed from the time. So a clock that is wrong for five minutes overwrites only the slots of five minutes, and the
+rest of the history survives. If a minute occurs twice because the clock was set back, its counts are added up.
 """
 
 from __future__ import annotations
@@ -19,19 +19,21 @@ from protocol.extensions.series_call import GROUPS_MAX, POINTS_KEPT, TOPICS_MAX
 
 STARTS_MAX: Final = 200
 NAMES_PER_ROW: Final = 2
-"""How many topic or group names are kept for the console's time series, as a multiple of the maximum number of series.
+"""How many topic or group names are kept, as a multiple of the number of time series that are recorded at once.
 
-The extra names are those of deleted topics and groups, whose old samples still exist. When a name is dropped, its
-samples are added to the `OTHERS` row, the sum of everything without a series of its own.
+More names than series are needed, because a topic or group that has been deleted or has lost its series still has old
+samples. Beyond this limit, the least recently used names are dropped. Queries then count their samples under `OTHERS`,
+the sum of everything without a series of its own.
 """
 TOPICS_PER_GROUP_MAX: Final = 64
 TIMING_TOLERANCE: Final = 0.1
 """The fraction of the sampling interval by which a sample may be early or late."""
 
 Names: TypeAlias = Mapping[str, frozenset[str] | None]
-"""Maps the name of each topic or group to a set of further topics. To see the time series of the topic or group, a user
-needs the Describe permission on it and on all topics in the set. For a group, the set has the topics that the group
-reads. None means that the user must be allowed to describe all topics.
+"""Maps the name of each topic or group to the topics that a user must also be allowed to describe.
+
+To see a time series, a user needs the Describe permission on its topic or group, and on all topics in the set. For a
+group, the set has the topics that the group reads. For a topic, it is empty. None stands for all topics.
 """
 
 

@@ -36,8 +36,9 @@ class _RowFilter:
         self._withheld_until: dict[int, float] = {}
         """Maps a group's row id to the last minute whose data is hidden from the caller.
 
-        Data is hidden for the time in which the group read a topic that the caller may not describe. If the group still
-        reads that topic, the value is infinite.
+        A group's lag includes every topic that the group reads. If the caller may not describe one of those topics, the
+        group's data is hidden up to the last minute in which the group read that topic. If the group still reads the
+        topic, the value is infinite.
         """
         self.partly_withheld: set[str] = set()
         self.names: list[str] = []

@@ -1,8 +1,9 @@
-"""Takes a sample at each full minute of the wall clock, so that all brokers sample at the same time. A last sample is
-taken at shutdown.
+"""Takes a sample at each full minute of the wall clock, so that all brokers sample at the same time.
 
-A sample belongs to the minute in which its counting began, even if a pause of the process or a step of the clock makes
-it late. The recorder uses timers instead of a task, because the sample at shutdown must be taken synchronously.
+The sample that is due at 12:01 covers the minute from 12:00. It is stored under 12:00 even if a pause of the process or
+a step of the clock makes it late.
+
+A last sample is taken at shutdown. That must happen synchronously, so the recorder uses timers instead of a task.
 """
 
 from __future__ import annotations

@@ -1,8 +1,11 @@
 """Samples a broker's counters, log sizes and latest group lags into a `PeriodValues`.
 
-Only a leader counts a write, so the counters of all brokers can be added up. Sizes need more care, because brokers do
-not sample at exactly the same moment. If a partition's leader changes in between, its size is counted twice or not at
-all. The broker that samples later sees the leader change, and therefore reports the topic's size as unknown.
+The console adds up the values of all brokers. That is correct for the counters, because only a leader counts a write.
+
+A partition's size is reported by its leader too, but brokers do not sample at exactly the same moment. Suppose that
+broker 1 samples, a partition's leadership moves to broker 2, and then broker 2 samples. The partition's size would be
+counted twice, or not at all after a move in the other direction. So a broker reports a topic's size as unknown if it
+has gained or lost the leadership of one of the topic's partitions since its previous sample.
 """
 
 from __future__ import annotations
@@ -120,8 +123,9 @@ class SeriesSampler:
     def _read_topics(self, sizes: dict[str, float]) -> Generator[None, None, dict[str, Candidate]]:
         """Returns each topic's size and its traffic since the last sample, by topic name.
 
-        Only the most active topics get a time series, and all brokers with a replica should choose the same ones. So
-        the result includes topics that this broker only follows, and replication traffic counts as activity.
+        Each broker records a time series only for the topics that are most active on it. A topic's total needs the
+        series of all brokers with a replica, so these brokers should choose the same topics. For that reason,
+        replication traffic counts as activity too, and the result includes topics that this broker only follows.
         """
         topics_stats = self._replicas.topics_stats
         counts: dict[TopicStats, tuple[int, ...]] = {}

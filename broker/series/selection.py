@@ -10,8 +10,10 @@ from broker.series.history import Names
 from broker.series.period_values import EMPTY_ROW, OTHERS, Row, Table, TableRules, hash_name
 
 DECAY: Final = 0.998
-"""The factor by which the activity score of each topic or group shrinks at each sample. A score halves in six hours.
-The highest scores get their own time series, so a topic or group keeps its series for a while after it becomes idle.
+"""The factor by which the activity score of each topic or group shrinks at each sample.
+
+The topics or groups with the highest scores get their own time series. A score halves in six hours, so a topic or group
+keeps its series for a while after it becomes idle.
 """
 REPLACEMENT_FACTOR: Final = 2
 """A topic or group takes over another one's time series only if it is this many times as active. Without this margin,

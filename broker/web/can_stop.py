@@ -8,10 +8,14 @@
     /stop-intent    the same, after it has noted the intent to stop
         seconds=N                       how long the intent lasts; 0 withdraws it
 
-`/can-stop` takes no lock, so two nodes that ask at the same time may both get 200. To prevent both from stopping, each
-node first announces its intent to stop, then reads the other nodes' intents, and then asks `/can-stop` about all nodes
-that intend to stop. If two nodes do this at the same time, at least one of them sees the other's intent
-(`ops/helm/barnabas/files/pre_stop.py`). An intent has no other effect.
+`/can-stop` takes no lock. Two nodes that ask at the same time may both get 200, although only one of them can safely
+stop. So `ops/helm/barnabas/files/pre_stop.py` takes three steps:
+
+1. It announces its own node's intent to stop, with `/stop-intent`.
+2. It reads the other nodes' intents from their `/identity`.
+3. It asks `/can-stop` whether all nodes with an intent can stop together.
+
+If two nodes do this at the same time, at least one of them sees the other's intent. An intent has no other effect.
 
 To run the check, the node's own principal needs the Describe permission on the cluster. A dedicated controller has no
 credentials for brokers, so it can answer for a broker only if the brokers have a PLAINTEXT listener.

@@ -87,9 +87,9 @@ class NodeSource:
 
         A broker that does not respond is left out.
 
-        Brokers that are about to stop are not asked, because their disks do not matter. If only dedicated controllers
-        are about to stop, no broker is asked at all. So a controller that checks only its own restart needs no
-        credentials for the brokers.
+        Brokers that are about to stop are not asked, because their disks do not matter. If this node is a dedicated
+        controller and no broker is about to stop, no broker is asked at all. So a controller needs no credentials for
+        the brokers to check its own restart. A broker that is not asked has an empty entry in the result.
         """
         registered = self._image.cluster.brokers
         is_relevant = self._config.is_broker or not self._stopping.isdisjoint(registered)

@@ -118,9 +118,9 @@ class MetricsListener:
     async def start(self) -> None:
         """Starts listening.
 
-        If an explicitly configured `metrics.port` is in use, the node fails. If the default port is in use, the node
-        logs a warning and runs without metrics. Plain Apache Kafka configurations do not set `metrics.port`, so this
-        lets two such nodes run on one host.
+        If the port is in use and `metrics.port` was set explicitly, the node fails to start. If it is the default port,
+        the node only logs a warning, and runs without metrics. Otherwise two nodes with plain Apache Kafka
+        configurations, which never set `metrics.port`, could not run on one host.
         """
         host, port = self._config.metrics_host, self._config.metrics_port
         if port < 0:

@@ -1,9 +1,11 @@
 """Renders the Prometheus page in time slices, without ever copying it as a whole.
 
-Samples are formatted as text right away, because 10,000 partitions have several hundred thousand samples. A metric's
-lines are joined into blocks of a few hundred, which are written to the socket as they are. Aliases (`aliases.py`) reuse
-the same lines. The rendering works for a few milliseconds at a time, and then yields to the event loop for equally
-long. Samples beyond the page's size limit are dropped and counted.
+With 10,000 partitions, the page has several hundred thousand samples. Its cost is limited in these ways:
+
+- Samples are formatted as text right away. Aliases (`aliases.py`) reuse the same lines.
+- A metric's lines are joined into blocks of a few hundred, and the blocks are written to the socket as they are.
+- The rendering works for a few milliseconds at a time, and then yields to the event loop for equally long.
+- Samples beyond the page's size limit are dropped and counted.
 """
 
 from __future__ import annotations
