@@ -36,11 +36,11 @@ def readable_json(data: bytes, depth: int = DEPTH_MAX) -> bytes:
 
 
 def unescaped_forms(values: Sequence[bytes]) -> Iterator[bytes]:
-    """Yields the texts in which to search, so that a search also finds characters written as JSON escapes.
+    """Yields copies of `values` with JSON escapes decoded, so that a search for `é` also finds its escaped form.
 
-    Each text contains all `values`, separated by zero bytes. JSON strings can contain JSON, so escapes can be nested.
-    The first text has one level of escapes resolved, the second text has two levels resolved, and so on. The form that
-    `readable_json` displays is yielded last, if it may differ from the earlier texts.
+    Each copy is all `values` joined by zero bytes. A JSON string can itself contain JSON, so escapes can be nested. The
+    first copy has one level of escapes decoded, the second copy has two levels decoded, and so on. The last copy is the
+    text that the user sees (`readable_json`). It is left out if it cannot differ from the earlier copies.
     """
     joined = b"\0".join(values)
     form = joined

@@ -43,8 +43,8 @@ class _Step(NamedTuple):
     lost_brokers: tuple[int, ...] = ()
     """The brokers in `missing_brokers` that may have been running, but whose recorded data is lost or unreachable.
 
-    Only these brokers make the consumer group metrics incomplete. The other missing brokers were down, and so
-    coordinated no groups.
+    The consumer group metrics are incomplete only if there are such brokers. Any other broker in `missing_brokers` was
+    down, so it coordinated no groups and had no group metrics to record.
     """
     down_brokers: tuple[int, ...] = ()
     """The brokers that are known to have been down or fenced for part of this time step."""
@@ -128,9 +128,12 @@ class ClusterSeries:
     def _is_joining(self, broker: int, at_ms: int, *, has_point: bool) -> bool:
         """Whether `broker` is new, and joins the cluster during the time step that begins at `at_ms`.
 
-        This is the case if the broker started for the very first time during the step, and did not restart in it. A
-        broker registers shortly before it begins to record data. So if it has no data for the step (`has_point` is
-        False), a first start shortly after the step counts too.
+        This is the case if the broker started for the very first time during the step, and did not restart during the
+        step.
+
+        A new broker registers first, and begins to record metrics shortly afterwards. The step can end between the two,
+        and the broker then has no data for the step (`has_point` is False). In that case, a first start shortly after
+        the step counts too.
         """
         if (reply := self.replies.get(broker)) is None or not reply.starts_ms:
             return False

@@ -55,8 +55,9 @@ def check_added_partitions(client: Client, added: Mapping[str, range | None]) ->
     Call this before adding the partitions. `added` has each topic's new partition numbers, or None if they are not
     chosen yet.
 
-    A Barnabas coordinator protects groups that subscribe to the topic and have offsets in it. It commits the start
-    offset of each new partition for them, so they need no warning.
+    There is no warning for a group that subscribes to the topic and has committed offsets in it, if its coordinator
+    runs Barnabas. The coordinator commits the start offset of each new partition for such a group, so the group skips
+    nothing.
     """
     if not added:
         return {}

@@ -41,9 +41,11 @@ class VoterStatus(NamedTuple):
     def back(self) -> list[VoterKey]:
         """The controllers that are running again with a new disk, but are not voters yet.
 
-        The quorum lists such a controller twice: as an observer, and under its old directory id as a voter that is down
-        or lagging. If the voter with the same node id is healthy, the observer is left out. That observer is an old
-        machine that was replaced, and the quorum keeps listing it for five minutes.
+        The quorum lists such a controller twice under one node id. Its new directory id is an observer, and its old
+        directory id is a voter that is down or lagging.
+
+        An observer can also share its node id with a healthy voter. The observer is then an old machine that was
+        replaced, which the quorum keeps listing for five minutes. It is not included.
         """
         return sorted(each for each in self.observers if each.id in self.silent)
 
@@ -57,8 +59,10 @@ class VoterStatus(NamedTuple):
     def check_can_add(self, new: VoterKey) -> None:
         """Checks that the controller `new` can become a voter now.
 
-        Raises UnreachableError if it has not caught up yet. An existing voter with the same node id has to be removed
-        first. Raises ClientError if that removal would cost the quorum its majority.
+        Raises UnreachableError if `new` has not caught up with the quorum yet.
+
+        If a voter has the same node id as `new`, that voter will have to be removed first. Raises ClientError if the
+        quorum would have no majority without that voter.
         """
         if new not in self.caught_up:
             raise UnreachableError(f"Controller {new.id} has not caught up with the quorum: is it running?")
@@ -121,8 +125,9 @@ def votes_of(client: Client) -> VoterStatus:
 def remove_vote(client: Client, node: int, votes: VoterStatus | None = None) -> None:
     """Removes a node from the voters. Raises ClientError if the quorum would lose its majority.
 
-    The check needs the voters' current state, and fetches it by default. Pass `votes` only if you have just fetched it.
-    Never pass a status from before a prompt or a replica move.
+    The majority check needs the voters' current state, so this function fetches it. A caller that has just fetched the
+    state can pass it as `votes`. Never pass a state that was fetched before a long wait, such as a prompt or a replica
+    move.
     """
     votes = votes or observe_votes(client)
     if node in votes.voters:

@@ -1,7 +1,8 @@
 """Replacement addresses for brokers whose advertised addresses are unreachable from this process.
 
-Kafka's old tools with `--zookeeper` never connected to a broker. So a setup that uses these tools may have brokers that
-advertise `localhost`, although the tool runs in another container.
+For example, a script runs one of Kafka's old tools with `--zookeeper` in one container, and the broker in another
+container advertises `localhost`. That worked, because the old tool talked only to ZooKeeper. The Barnabas command that
+replaces the tool must connect to the broker, and cannot do so at `localhost`.
 """
 
 from __future__ import annotations

@@ -38,9 +38,11 @@ def advising_for(
 ) -> Iterator[None]:
     """Sets the connection options, such as the bootstrap servers, that suggested commands include.
 
-    The options apply until the `with` block ends. If `command_config` is a profile or the generated admin.properties,
-    pass a description of that file as `saved_as`. Suggested commands then omit --command-config, because they find the
-    file by themselves.
+    The options apply until the `with` block ends.
+
+    Commands find some configuration files by themselves: a profile, and the generated admin.properties. If
+    `command_config` is one of these, pass a description of the file as `saved_as`. Suggested commands then omit
+    --command-config.
     """
     _given.append(_ConnectionOptions(bootstrap, command_config, profile, saved_as, is_default_node))
     try:

@@ -43,9 +43,10 @@ def describe_configs(
 ) -> dict[Resource, list[Entry]]:
     """Returns the settings of each resource, or only the settings named in `keys`.
 
-    If the resources are brokers, call this once for each broker. Topics are described by the broker `to`, so their
-    inherited values are that broker's defaults. With `skips_deleted`, unknown topics are left out instead of causing an
-    error.
+    Describe only one broker per call, because each broker must be asked for its own settings. For topics, `to` chooses
+    the broker to ask. A setting that a topic does not override shows that broker's default.
+
+    With `skips_deleted`, unknown topics are left out instead of causing an error.
     """
     if not resources:
         return {}

@@ -1,9 +1,11 @@
-"""A blocking connection to one node. It negotiates API versions on opening, and gets responses in request order.
+"""A blocking connection to one node. Counterpart: NetworkClient, for one node.
 
-Every step has a deadline and raises TimeoutError after it. The connection's owner can choose to have deadlines extended
-for as long as data is being transferred. After any error the connection is unusable, because responses can no longer be
-matched to requests. The connection authenticates again before its SASL session expires (KIP-368), and notes how long
-the node throttles it (KIP-219). Counterpart: NetworkClient, for one node.
+The connection negotiates API versions when it opens, and receives responses in request order. It logs in again before
+its SASL session expires (KIP-368), and records how long the node throttles it (KIP-219).
+
+Every operation has a deadline, and raises TimeoutError when the deadline passes. If `has_fixed_deadlines` is set to
+False, a deadline is extended for as long as data is being transferred. After any error the connection is unusable,
+because responses can no longer be matched to requests.
 """
 
 from __future__ import annotations
@@ -94,9 +96,11 @@ class Connection:
     ) -> None:
         """Connects to a node, negotiates API versions, and logs in, all before the deadline `until`.
 
-        If `login_until` is given, each completed step extends the deadline, up to that time. `connected` is an open
-        socket to use instead of connecting. If the credentials can change, pass `current_security`, which is called
-        before each re-authentication to get the current credentials.
+        A login takes several round trips. If `login_until` is given, each completed step extends the deadline, but
+        never beyond `login_until`.
+
+        `connected` is an open socket to use instead of connecting. If the credentials can change, pass
+        `current_security`. It is called before each re-authentication, and returns the current credentials.
         """
         self._current_security = current_security or (lambda: security)
         self._session_due_s = math.inf
@@ -364,8 +368,9 @@ class Connection:
     def _transfer(self, operation: Callable[[A], T], argument: A, deadline: Deadline) -> T:
         """Calls `operation(argument)`, a socket send or receive, with the time left until `deadline` as its timeout.
 
-        During a large request, the deadline is extended whenever the kernel reports that the peer has acknowledged more
-        bytes. A completed `send` would prove no progress, because the kernel buffers megabytes.
+        Sending a large request over a slow network can take longer than the deadline allows. So the deadline is
+        extended whenever the kernel reports that the node has acknowledged more bytes. The return of `send` does not
+        show such progress, because the kernel buffers megabytes.
         """
         while self._acked_bytes is not None:
             self._socket.settimeout(min(self._left(deadline.until_s), PROGRESS_CHECK_S))

@@ -69,9 +69,11 @@ class LeaderEpochs:
     ) -> dict[TopicPartition, int]:
         """Asks the broker `leader` whether the logs of `partitions` were truncated below the read positions.
 
-        For each partition, returns the offset at which the last read record's leader epoch ends, or UNKNOWN. If the
-        read position is beyond that offset, the log was truncated. Partitions with a retriable error are left out.
-        Raises ClientError.
+        For each partition, the request names the leader epoch of the last record that was read. The result has the
+        offset at which that epoch ends in the leader's log, or UNKNOWN. If the read position is beyond that offset, the
+        log was truncated.
+
+        Partitions with a retriable error are left out. Raises ClientError.
         """
         try:
             response = client.ask(self._request(partitions), OffsetForLeaderEpochResponse, leader, oldest=3)

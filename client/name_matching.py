@@ -25,9 +25,11 @@ def is_pattern(name: str) -> bool:
 def match_names(wanted: Sequence[str], known: Collection[str], kind: str, *, with_internal: bool = False) -> list[str]:
     """Returns the names in `known` that match any item of `wanted`, sorted.
 
-    An item is a name, or a pattern such as `order*`. If `wanted` is empty, everything matches. Unless `with_internal`
-    is set, a pattern matches an internal topic only if it begins with the topic's leading underscores. `kind` is the
-    noun for error messages, such as "topic". Raises UnknownNameError.
+    An item is a name, or a pattern such as `order*`. If `wanted` is empty, everything matches. Raises UnknownNameError
+    if an item matches nothing. `kind` is the noun for that error message, such as "topic".
+
+    By default, a pattern must begin with an internal topic's underscores to match that topic: `__*` matches
+    `__consumer_offsets`, but `*` does not. `with_internal` lifts this restriction.
     """
     from fnmatch import fnmatchcase
 

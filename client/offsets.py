@@ -46,8 +46,8 @@ def leaders(client: Client, topics: Collection[str], operation: str = "describe"
 
     Topics that do not exist are left out.
 
-    `operation` is the permission to name in the error if access is denied. Pass the one that you need next, such as
-    `read`, because that permission also implies Describe.
+    If access is denied, the error tells the user to get the permission `operation`. This request needs only Describe.
+    But a caller that goes on to read should pass `read`: Read implies Describe, so one ACL then allows both steps.
     """
     wanted = [MetadataRequest.MetadataRequestTopic(name=name) for name in sorted(topics)]
     request = MetadataRequest(topics=wanted, allow_auto_topic_creation=False)

@@ -1,8 +1,8 @@
 """Reads from the brokers that respond, for displays that must work during an outage.
 
-The rest of this package needs a response from every broker involved, and retries for a minute. Once a request to a
-broker has failed, this module does not ask that broker again, and leaves that broker's part out of the result. So never
-use this module's results to decide on a change to the cluster.
+The rest of this package needs a response from every broker involved, and retries for a minute. This module instead
+gives up on a broker after one failed request, and leaves that broker's data out of the results. The results can
+therefore be incomplete. Never use them to decide on a change to the cluster.
 """
 
 from __future__ import annotations

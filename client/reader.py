@@ -357,8 +357,10 @@ class Reader:
     def _is_in_the_way(self, link: _BrokerConnection, positions: Mapping[TopicPartition, int]) -> bool:
         """Whether a fetch request in flight would delay reading from the offsets in `positions`.
 
-        The result is True if the request has a longer maximum wait than usual, and does not already ask for all of
-        these offsets. A fetch cannot be cancelled, so the caller must then close the connection.
+        While a broker has no new records, the reader may send fetches that wait longer than `max_wait_ms`. If the
+        caller then seeks or adds a partition, the next fetch would have to wait for the long one to end. So the result
+        is True if a long fetch is in flight that does not ask for all of `positions`. A fetch cannot be cancelled, so
+        the connection must then be closed.
         """
         is_long = link.sent is not None and link.wait_ms > self._config.max_wait_ms
         return is_long and not positions.items() <= link.asked.items()

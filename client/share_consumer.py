@@ -1,8 +1,8 @@
 """A member of a share group: it acquires records, and acknowledges them. Not thread-safe.
 
-It acquires no more records than its caller asks for (KIP-1206). librdkafka is not used, because it always acquires
-whole batches. The surplus records would have to be released unread, which raises their delivery count until the broker
-eventually archives them. Counterpart: KafkaShareConsumer.
+It acquires no more records than its caller asks for (KIP-1206). That is why librdkafka is not used: it always acquires
+whole batches, and the surplus records would have to be released unread. Each time, their delivery count would rise,
+until the broker archived records that nobody had processed. Counterpart: KafkaShareConsumer.
 """
 
 from __future__ import annotations

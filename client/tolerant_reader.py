@@ -28,11 +28,10 @@ class Report(Generic[T]):
 
 
 def read_report(data: Any, kind: type[T]) -> Report[T]:
-    """Converts a broker's report from decoded JSON or MessagePack to the type `kind`. Unknown fields are collected, not
-    rejected.
+    """Converts a broker's report from decoded JSON or MessagePack to the type `kind`, and tolerates unknown parts.
 
-    If the report is a list, rows that do not match the type are collected too. Any other mismatch raises
-    msgspec.ValidationError.
+    Fields that `kind` does not have are returned in `Report.unknown_fields`. If the report is a list, rows that do not
+    match the row type are returned in `Report.unknown_rows`. Any other mismatch raises msgspec.ValidationError.
     """
     if get_origin(kind) is not list or not isinstance(data, list):
         value = msgspec.convert(data, kind, str_keys=True)

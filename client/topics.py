@@ -71,8 +71,8 @@ class NewTopic(NamedTuple):
 class _Sender:
     """Sends requests that change topics, and remembers whether one of them got no response.
 
-    A request without a response may have succeeded. Its retry can then be rejected, for example with "topic already
-    exists", and the caller needs to know that the first attempt may have caused this.
+    For example, a request creates a topic, but the response is lost. The retry is then rejected with "topic already
+    exists". `has_lost_response` tells the caller that this error may come from its own first attempt.
     """
 
     def __init__(self, client: Client) -> None:
@@ -107,8 +107,9 @@ def all_topics(client: Client) -> list[Topic]:
 def find_hidden_topics(client: Client, names: Collection[str]) -> list[str]:
     """Returns the topics in `names` that the user may not describe.
 
-    The permission is tested with a ListOffsets request, which can go to any broker. A Metadata request would work too,
-    but the cluster's operator would take a denied Metadata request as the sign of a failing application.
+    The permission is tested with a ListOffsets request, which can go to any broker. A Metadata request would work too.
+    But applications begin with that request, so the cluster's operator would mistake its denial for an application that
+    lacks an ACL.
     """
     if not names:
         return []

@@ -1,8 +1,10 @@
-"""Validates dynamic changes of a broker's configuration.
+"""Validates dynamic changes of a broker's configuration. Pure.
 
 First each changed key is validated. Then the resulting configuration must pass the same checks as a server.properties
-file (`checks.py`), and must not need a restart. Another release may have stored values that this broker cannot use.
-These are skipped, so that they do not block other changes. Pure.
+file (`checks.py`), and must not need a restart.
+
+The stored configuration may already have a value that this broker cannot use, for example one that another release
+wrote. Such a value is left out of the checks. Otherwise it would block every other change.
 
 Counterpart: `DynamicBrokerConfig` and the BrokerReconfigurables (KIP-226).
 """

@@ -56,11 +56,11 @@ def is_secret(table_name: str, value: str) -> bool:
 
 
 def report_settings(static: Mapping[str, str], per_broker: Mapping[str, str]) -> dict[str, str | None]:
-    """Returns this broker's values of the settings that should be equal on all nodes, for `barnabas join` and the
-    backup.
+    """Returns this broker's values of the settings that should be equal on all nodes.
 
-    `static` is the broker's server.properties. `per_broker` has the dynamic settings for this broker alone. These are
-    included because, like server.properties, they do not automatically apply to a new node.
+    `barnabas join` and the backup use the result to configure new nodes. A new node gets the cluster-wide dynamic
+    settings by itself, but not this broker's server.properties (`static`) or its own dynamic settings (`per_broker`).
+    So the result has the values from these two sources.
     """
     return select_cluster_settings(merge_layers(static, usable_settings(per_broker, is_cluster_default=False)))
 

@@ -1,12 +1,12 @@
 """Decides which directory is meant by a configured path that has non-ASCII characters.
 
-Apache Kafka reads server.properties as ISO-8859-1. So if the path `Málaga` is saved as UTF-8, Kafka puts its data in
-the directory `MÃ¡laga`. A node that starts from the same file must find that data. If both directories exist, the one
-with more content is used. If neither has more content, or neither exists, the path is used as written (`Málaga`). So
-any data in that directory stays in use.
+Suppose server.properties is saved as UTF-8, and names the directory `Málaga`. Apache Kafka reads the file as
+ISO-8859-1, and so puts its data in `MÃ¡laga`. A Barnabas node that starts from the same file must find that data. So it
+compares the two directories (`_content`), and uses `MÃ¡laga` only if that one has more content. Otherwise it uses
+`Málaga`.
 
-The same choice is made for a path that is not valid UTF-8. Releases before 0.6.0 replaced the path's invalid bytes with
-U+FFFD, and may have put the data under the resulting name.
+A path that is not valid UTF-8 can have two directories as well. Releases before 0.6.0 replaced its invalid bytes with
+U+FFFD, and may have put the data under that name. The same comparison decides between the two.
 """
 
 from __future__ import annotations
@@ -62,10 +62,10 @@ def replace_surrogates(text: str) -> str:
 
 
 def keep_path_bytes(key: str, value: str) -> str:
-    """Replaces the lone surrogate characters in a setting's value with U+FFFD.
+    """Replaces the lone surrogates in a setting's value with U+FFFD, except those that stand for the bytes of a path.
 
-    Python uses some surrogates to represent the bytes of a file name that is not UTF-8. If the setting is a path, these
-    surrogates are kept.
+    If a file name is not valid UTF-8, Python represents its invalid bytes as the surrogates U+DC80 to U+DCFF. These are
+    kept if the setting `key` is a path, so that the value still names the same file.
     """
     is_path = key in PATH_KEYS or _FILE_KEY.fullmatch(key)
     return (_OTHER_THAN_BYTE if is_path else _SURROGATE).sub("\ufffd", value)

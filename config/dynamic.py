@@ -177,9 +177,11 @@ class ConfigLayers:
     def replaced_topic_key(self, ignored: StoredKey) -> str | None:
         """Returns the topic key whose default changes because this node ignores the stored broker setting `ignored`.
 
-        A node ignores a dynamic setting that it cannot use. For example, if `log.retention.ms` is ignored, the result
-        is `retention.ms`, and topics then default to keeping their records. Returns None if `ignored` does not control
-        the deletion of records, or if another dynamic setting overrides it anyway.
+        For example, the node cannot use the stored value of `log.retention.ms`, and ignores it. To be safe, it then
+        makes "keep forever" the default of the topic key `retention.ms`. So the result is `retention.ms`.
+
+        Returns None if `ignored` does not control the deletion of records, or if another dynamic setting overrides it
+        anyway.
         """
         for name in KEEPING_VALUES:
             synonyms = [each.name for each in TOPIC_SYNONYMS.get(name, ())]
@@ -242,8 +244,8 @@ class ConfigLayers:
     def after(self, settings: Mapping[str, str], stored: Mapping[str, str], *, is_cluster_default: bool) -> NodeConfig:
         """Returns the configuration that this node would have if `settings` replaced the `stored` dynamic settings.
 
-        The node may already be ignoring a stored value as unusable. If `settings` still has that value, the result
-        ignores it too, so that it does not block other changes.
+        `stored` may have an unusable value that the node is already ignoring. If `settings` leaves that value
+        unchanged, it is ignored here too. Otherwise it would block every change to the other settings.
         """
         settings = {
             name: text

@@ -57,10 +57,10 @@ class UsesZooKeeperError(ConfigError):
     def __init__(
         self, given: Mapping[str, str], warnings: list[str], load: Callable[[Mapping[str, str]], LoadedConfig]
     ) -> None:
-        """Creates the error, which carries what the caller needs to finish loading the configuration.
+        """Creates the error that interrupts loading because the node's settings refer to ZooKeeper.
 
-        `given` has the user's settings. The caller adds the settings that it learns from ZooKeeper, and passes the
-        result to `load`. That function returns the configuration, or raises ConfigError.
+        The caller can finish the loading. It takes the user's settings (`given`), adds the settings that it learns from
+        ZooKeeper, and passes the result to `load`. `load` returns the configuration, or raises ConfigError.
         """
         super().__init__(ONLY_FOR_SERVE)
         self.given = given

@@ -15,8 +15,9 @@ RESTORE_KEYS: Final = frozenset({GENERATION, READ_ONLY, RESTORE_EPOCH})
 TAKE_OVER: Final = "barnabas.backup.take.over"
 """The key with which an operator lets the original cluster write to its backup again.
 
-This is needed after a cluster that was restored from the backup has taken over writing to it. Unlike RESTORE_KEYS, this
-key can be changed by a request.
+A cluster that is restored from a backup can take over that backup, and the original cluster then stops writing to it.
+Setting this key on the original cluster takes the backup back. Unlike RESTORE_KEYS, this key can be changed by a
+request.
 """
 
 METADATA_OFFSET_GAP: Final = 1_000_000_000

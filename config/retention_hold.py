@@ -1,10 +1,13 @@
 """Turns retention off on a node that has existing records, but does not know how long they should be kept. No I/O.
 
-This is called the *retention hold*. It consists of `log.retention.hours=-1` in server.properties, which is Kafka's own
-way to say "forever". So the hold applies from the first start, and older releases and Apache Kafka obey it too.
-`log.retention.hours` has the lowest precedence among the three retention keys. So any retention that is set for a
-topic, for the cluster or in the file overrides the hold. A second key, `barnabas.retention.held`, only records that the
-operator did not choose this value.
+This is called the *retention hold*. It consists of two lines in server.properties:
+
+- `log.retention.hours=-1` is Kafka's own way to say "keep forever". It applies from the node's first start, and older
+  releases and Apache Kafka obey it too.
+- `barnabas.retention.held=true` only records that the operator did not choose this retention.
+
+The hold uses `log.retention.hours` because that key has the lowest precedence of the three retention keys. Any
+retention that the operator sets later, for a topic, for the cluster or in the file, overrides the hold.
 """
 
 from __future__ import annotations
@@ -35,9 +38,12 @@ def choose_first_retention(
 ) -> Mapping[str, str]:
     """Returns the retention settings to add to the server.properties of a node that starts with existing data.
 
-    If the user has chosen a retention (`chosen_ms`), it is used. Nothing is added if the settings of the cluster that
-    wrote the data are known (`are_settings_known`), or if `settings` already has a retention. Otherwise the result
-    turns retention off, so that no records are deleted by accident.
+    The first rule that applies decides:
+
+    1. If the user has chosen a retention (`chosen_ms`), the result sets it.
+    2. If the settings of the cluster that wrote the data are known (`are_settings_known`), or if `settings` already has
+       a retention, the result is empty.
+    3. Otherwise the result turns retention off, so that no records are deleted by accident.
     """
     if chosen_ms is not None:
         return {RETENTION_MS: str(chosen_ms)}

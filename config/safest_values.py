@@ -1,7 +1,7 @@
 """Lists the broker settings that govern retention and durability, and picks the safest of several values for each.
 
-A partition's leader applies its own node's retention to all replicas. So if nodes differ, the shortest retention
-eventually takes effect. Pure.
+These settings should not differ between nodes. For example, a partition's leader applies its own node's retention to
+all replicas. As leadership moves between nodes, the shortest retention of any of them eventually takes effect. Pure.
 """
 
 from __future__ import annotations
@@ -29,8 +29,10 @@ def _choose_smallest(values: Sequence[str]) -> str:
 def _choose_common_policies(values: Sequence[str]) -> str:
     """Returns the safest of several cleanup.policy values, which is their intersection.
 
-    For example, `compact,delete` and `delete` give `delete`. `compact` and `delete` give the empty policy, which
-    removes nothing, because each of the two removes records that the other keeps.
+    For example, `compact,delete` and `delete` give `delete`.
+
+    `compact` and `delete` give the empty policy, which removes no records. Neither of the two would be safe, because
+    each removes records that the other keeps.
     """
     return ",".join(sorted(set.intersection(*(set(each.split(",")) for each in values))))
 

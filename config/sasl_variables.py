@@ -103,8 +103,8 @@ class _Translation:
     def _inter_broker_listener(self, opened: list[str]) -> str:
         """Returns the name of the inter-broker listener.
 
-        If no setting names it, this predicts the choice that a node with ZooKeeper settings makes later. Among the
-        listeners in `opened`, such a node chooses PLAINTEXT, or else INTERNAL, or else the first.
+        A node with ZooKeeper settings need not name this listener, and chooses one later in its startup. This method
+        then makes the same choice among the listeners in `opened`: PLAINTEXT, or else INTERNAL, or else the first.
         """
         named = self._texts.get("inter.broker.listener.name") or self._texts.get("security.inter.broker.protocol")
         return (named or next((name for name in ("PLAINTEXT", "INTERNAL", *opened) if name in opened), "")).upper()

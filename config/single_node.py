@@ -1,10 +1,10 @@
-"""The defaults for a node that starts without a server.properties: a single-node cluster on loopback, in which the node
-is both broker and controller.
+"""The defaults for a node that starts without a server.properties.
 
-The user's settings override these defaults. If the user sets the listeners, a controller listener is still added. The
-defaults do not apply if the settings describe a multi-node cluster, because a single replica of the internal topics is
-right only for one node. Settings describe a cluster if they give the node only one role, or name voters or bootstrap
-servers.
+They describe a single-node cluster on loopback, in which the node is both broker and controller. The user's settings
+override these defaults. If the user sets the listeners, a controller listener is still added.
+
+If the user's settings give the node only one role, or name voters or bootstrap servers, the node is part of a larger
+cluster. The defaults then do not apply, because they give the internal topics only one replica.
 
 Only a single node formats its directories automatically; see `is_single_node`. Counterpart: `config/server.properties`
 of Apache Kafka with `kafka-storage format --standalone`.
@@ -133,8 +133,8 @@ def other_controllers(config: NodeConfig) -> list[Voter] | list[HostPort]:
 def is_own_host(host: str) -> bool:
     """Whether a host name or IP address belongs to this machine.
 
-    Host names are not looked up in DNS. DNS could mislead, because one name may stand for several controllers. Until
-    the other controllers are up, that name resolves only to this machine.
+    Host names are not looked up in DNS, because the answer could mislead. One name may stand for several controllers,
+    and resolve only to those that are up. On the first controller to start, that shared name would look like its own.
     """
     if host.lower() in (*_LOCAL_HOSTS, socket.gethostname().lower()):
         return True

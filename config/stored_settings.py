@@ -1,9 +1,14 @@
 """Decides which of the stored dynamic settings a node can use. Pure.
 
-A setting was validated when it was stored, but it can still be unusable. It may have been validated by another release,
-or by a controller that does not know this node's server.properties. Or that file may have changed since. Only the
-unusable setting is ignored. If that setting controls which records are deleted, it is replaced with the value that
-deletes nothing, because the default might delete more than the user intended.
+A setting was validated when it was stored, but this node may still be unable to use it:
+
+- Another release may have validated it.
+- The controller that validated it does not know this node's server.properties.
+- That file may have changed since.
+
+The node ignores the unusable setting, and applies all others. If the setting controls which records are deleted, the
+node does not fall back to the default, which might delete more than the user intended. It uses the value that deletes
+nothing.
 
 Counterpart: DynamicBrokerConfig, which discards a whole update if one key contradicts the others.
 """
@@ -97,9 +102,11 @@ def _combine(static: NodeConfig, settings: Mapping[StoredKey, str]) -> tuple[Nod
 def _culprits(static: NodeConfig, settings: Mapping[StoredKey, str], problems: list[str]) -> list[StoredKey]:
     """Chooses which stored settings to ignore in order to resolve the contradiction `problems[0]`.
 
-    It makes the choice that causes the fewest new contradictions. The result is normally one setting. It has two if the
-    same key is stored both as a cluster default and for this broker, and both values must be ignored. The result is
-    empty if server.properties alone causes the contradiction.
+    It tries ignoring each setting in turn. A key that is stored both as a cluster default and for this broker is also
+    tried with both values ignored, so the result can have two items. Among the tries that resolve the contradiction, it
+    picks the one that causes the fewest new contradictions.
+
+    The result is empty if no try resolves it, as when server.properties alone causes the contradiction.
     """
     candidates = [[key] for key in settings]
     candidates += [

@@ -1,11 +1,15 @@
 """Reads a node's settings from environment variables.
 
-The variables of Apache Kafka's images work here too, so that a Compose file needs no change: `KAFKA_LOG_DIRS`
-(apache/kafka, confluentinc/cp-kafka) and `KAFKA_CFG_LOG_DIRS` (bitnami/kafka) set `log.dirs`, and the host names and
-ports of older images become listeners. Many other variables start with KAFKA_: Kubernetes service links for a service
-named kafka, an application's client settings, JVM options. They are ignored; likely typos and variables about security
-get a warning. sasl_variables.py and log_variables.py read the variables for SASL users and log levels. The scripts in
-ops/docker/ handle variables that run a command, name a file of one image, or lack the prefix.
+The variables of Kafka's Docker images work here too, so that a Compose file needs no change. For example, both
+`KAFKA_LOG_DIRS` (apache/kafka, confluentinc/cp-kafka) and `KAFKA_CFG_LOG_DIRS` (bitnami/kafka) set `log.dirs`. The host
+name and port variables of older images become listeners.
+
+Many variables that start with KAFKA_ are not node settings: Kubernetes service links for a service named kafka, an
+application's client settings, and JVM options. These are ignored. A warning is logged for a likely typo, and for a
+variable about security.
+
+sasl_variables.py and log_variables.py read the variables for SASL users and log levels. The scripts in ops/docker/
+handle the variables that run a command, that name a file of a particular image, or that lack the KAFKA_ prefix.
 """
 
 from __future__ import annotations
@@ -249,11 +253,11 @@ def properties_in(environ: Mapping[str, str], prefix: str) -> dict[str, str]:
 
 
 def _key_of_sasl_listener(variable: str) -> str | None:
-    """Converts a bitnami/kafka variable to its key, keeping the underscore in the listener names SASL_SSL and
-    SASL_PLAINTEXT.
+    """Returns the key for a bitnami/kafka variable that configures a listener named SASL_SSL or SASL_PLAINTEXT.
 
-    For example, the key begins with `listener.name.sasl_ssl.` instead of `listener.name.sasl.ssl.`. Returns None if the
-    variable is not from bitnami/kafka, or if the key is unknown.
+    Normally each underscore in a variable becomes a dot, which would give `listener.name.sasl.ssl.`. This function
+    keeps the underscore in the listener's name: `listener.name.sasl_ssl.`. Returns None if the variable is not from
+    bitnami/kafka, or if the key is unknown.
     """
     key = re.sub(r"^(listener\.name\.sasl)\.(?=(plaintext|ssl)\.)", r"\1_", key_of_variable(variable))
     return key if variable.startswith(BITNAMI_PREFIX) and find_key(key) is not None else None

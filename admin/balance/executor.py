@@ -182,8 +182,8 @@ class Executor:
     def _next_batch(self, moves: Moves) -> Moves:
         """Returns the next moves that fit on the disks, and waits for space if there are none. Raises MoveError.
 
-        While moves run, a disk may exceed the configured usage limit by half of the space above that limit. For
-        example, with a limit of 80%, it may fill up to 90%.
+        The limit is more generous than the configured `max_disk_usage`: while moves run, a disk may fill up to halfway
+        between that value and 100%. For example, with 80% configured, it may fill up to 90%.
         """
         until = time.monotonic() + DELETION_S
         limit = (1 + self._max_disk_usage) / 2

@@ -122,8 +122,8 @@ def largest_sizes(directories: Iterable[Directory]) -> dict[TopicPartition, int]
 def running_moves(moving: Mapping[TopicPartition, Reassignment], directories: Collection[Directory]) -> Moves:
     """Returns the moves in progress, both between brokers and between a broker's log directories.
 
-    For a move only between directories, `Move.before` and `Move.after` list just the brokers that are moving their
-    replica, not all replicas.
+    `Move.before` and `Move.after` normally list all brokers that have a replica of the partition. But a partition may
+    be changing only its log directory, on one or more brokers. Both lists then have just those brokers.
     """
     sizes = largest_sizes(directories)
     moves = {

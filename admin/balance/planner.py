@@ -54,9 +54,11 @@ def plan_rebalance(layout: Layout, tolerance: float = TOLERANCE) -> Moves:
 def plan_decommission(layout: Layout, leaving: Collection[int], directory: str | None = None) -> Moves:
     """Returns the moves that empty the `leaving` brokers, or only their log directory `directory`. Raises PlanError.
 
-    Partitions marked `is_pinned` do not move. Replicas on other brokers stay too, with one exception. The controller
-    rejects an assignment that names a cordoned or unregistered broker. So when a partition is reassigned, its replicas
-    on such brokers are moved as well.
+    Partitions marked `is_pinned` do not move.
+
+    Normally only the replicas on the `leaving` brokers move. But a partition that is reassigned may have another
+    replica on a cordoned or unregistered broker. That replica is moved too, because the controller rejects an
+    assignment that names such a broker.
     """
     layout = cordon(layout, leaving, directory)
     brokers = layout.brokers
@@ -80,11 +82,11 @@ def plan_decommission(layout: Layout, leaving: Collection[int], directory: str |
 
 
 def is_in(layout: Layout, broker: int, paths: Mapping[int, str], directory: str | None) -> bool:
-    """Whether a broker's replica of a partition is in the log directory `directory`. Always True if `directory` is
-    None.
+    """Whether `broker` has its replica of a partition in the log directory `directory`. True if `directory` is None.
 
-    `paths` has the directory of each replica, by broker id. Brokers do not report the replicas in an offline directory.
-    So a replica without an entry is assumed to be in `directory` if that directory is offline.
+    `paths` has the directory of each of the partition's replicas, by broker id. A broker does not report the replicas
+    in an offline directory, so `paths` may have no entry for `broker`. The result is then True if `directory` is
+    offline.
     """
     if directory is None or paths.get(broker) == directory:
         return True
@@ -225,8 +227,9 @@ class _Planner:
     def _free_weights(self) -> list[float]:
         """Returns each broker's free bytes, counting the space of its very small replicas as free.
 
-        The planner also leaves these replicas out of a broker's used bytes. So moving a very small replica changes
-        neither the free nor the used bytes, and the brokers' target sizes stay the same.
+        The planner treats very small replicas as having size 0 when it adds up a broker's used bytes. The free bytes
+        must ignore them too. Otherwise, moving one would change a broker's total of used and free bytes, which limits
+        the broker's target size.
         """
         free = {broker: sum(paths.values()) for broker, paths in self._free.items()}
         for partition, weight in enumerate(self._weights):

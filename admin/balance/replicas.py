@@ -1,15 +1,20 @@
 """Evens out replicas among bins: the brokers of a cluster, or the log directories of a broker.
 
-Three things are evened out. In order of priority, they are the bytes per bin, each topic's replica count per bin, and
-the total replica count per bin. Each step improves one goal and worsens none of a higher priority, so the search ends,
-and a second search finds nothing. Despite their priority, the bytes are tried last, because even counts usually bring
-even bytes with them.
+The search has three goals, in order of priority:
 
-Each bin has a target size with a tolerance band around it. The byte imbalance is the sum of the bins' squared distances
-from their bands. The search starts only if a bin is outside the tolerance, but then aims for half the tolerance.
-Partitions can therefore grow and shrink afterwards without causing more moves.
+1. All bins have about the same number of bytes.
+2. All bins have about the same number of replicas of each topic.
+3. All bins have about the same number of replicas in total.
 
-A partition is an index into lists that are sorted by size, so a sorted list of partitions can be searched by size.
+Each step improves one goal without worsening a goal of higher priority. So the search ends, and a second search finds
+nothing to move. The search works on goals 2 and 3 first, because even counts usually bring even bytes with them.
+
+Each bin has a target size. Replicas are moved for goal 1 only if some bin is further from its target than the tolerance
+allows. The search then aims for a band of half the tolerance around each target, which leaves room for partitions to
+grow and shrink without causing more moves. It measures the imbalance as the sum of the bins' squared distances from
+their bands.
+
+Partitions are numbered by size, smallest first. So a sorted list of partition numbers can be searched by size.
 """
 
 from __future__ import annotations

@@ -1,13 +1,15 @@
 """Replication throttles for a reassignment. Counterpart: the throttles of ReassignPartitionsCommand.
 
-A throttle consists of throttled replica lists on topics, and rates on brokers. The lists that this module sets contain
-a marker, which says that they belong to a reassignment. They also show which brokers were given a rate
-(`protocol/throttled_replicas.py`). A Barnabas controller removes lists and rates when the moves end. This module
-removes them itself if the cluster is Apache Kafka, or if the moves never started. It never touches other throttles.
+A throttle has two parts: lists of throttled replicas, which are topic settings, and rates, which are broker settings.
+This module adds a marker entry to the lists that it sets, to distinguish them from a user's own lists. The marked lists
+also show which brokers were given a rate (`protocol/throttled_replicas.py`).
 
-`rebalance` and `decommission` also mark each rate, by ending the number with four fixed digits. So a later run can
-recognize and remove a rate even if no list points to it. This is needed for the rate for moves between directories, and
-for the rates of a broker that was down during the cleanup.
+When the moves end, a Barnabas controller removes the lists and the rates. This module removes them itself if the
+cluster is Apache Kafka, or if the moves never started. It never touches a user's own throttles.
+
+Two kinds of rates cannot be found through a list: the rate for moves between log directories, and the rates of a broker
+that was down when the lists were removed. So `rebalance` and `decommission` choose rates that end in four fixed digits.
+A later run recognizes a leftover rate by these digits, and removes it.
 """
 
 from __future__ import annotations

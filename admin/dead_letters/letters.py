@@ -1,12 +1,13 @@
 """Reads the dead letters of a share group, and keeps track of the ones that were replayed (sent to their source again).
 
-The replay progress is stored in a compacted topic. Committed offsets would not do, because they expire and cannot
-describe a range of time. The key of a progress record is a group and a partition of a dead letter topic, and its value
-is a `_Progress`.
+The replay progress is stored in a compacted topic, the progress topic. It has one record, a `_Progress`, for each group
+and each partition of the group's dead letter topic. Committed offsets could not store the progress. They expire, and
+they cannot express that only the dead letters from a certain period were replayed.
 
 Each group has its own progress topic, whose name begins with the group's name. So a prefix ACL can give an application
-access to its own progress topic and to no other. Release 0.4.0 used one shared progress topic instead, and some users
-have ACLs only for that one. The code therefore reads and writes whichever of the two topics the user may access.
+access to its own progress topic and to no other. In release 0.4.0, all groups shared one progress topic, and some users
+still have ACLs only for the shared topic. So the code reads and writes both topics, and skips a topic that the user may
+not access.
 """
 
 from __future__ import annotations

@@ -151,9 +151,12 @@ def _choose(letter: DeadLetter, original: Record | None) -> tuple[Origin | None,
 
     Returns (the record's origin, the record), or (None, None) if there is nothing to send.
 
-    The first choice is `original`, the record that the source partition now has at the offset of the failed record. But
-    after a log truncation or in a recreated topic, that can be an unrelated record. The second choice is the copy
-    inside the dead letter, if there is one.
+    `original` is the record that the source partition now has at the offset of the failed record. After a log
+    truncation or in a recreated topic, it can be an unrelated record. So it is chosen only if it matches the copy of
+    the key and value in the dead letter. If the dead letter has no copy, `original` must not be newer than the dead
+    letter, apart from clock skew.
+
+    If `original` is missing or fails this check, the copy is chosen, if there is one.
     """
     copy, partition = letter.record, letter.source.partition
     if original is not None:

@@ -1,7 +1,7 @@
 """Checks each node of a `barnabas init` cluster at the addresses that applications use, without writing records.
 
-A separate check is needed because the administrator's own connection uses another port and a certificate. The
-administrator's connection can work while applications are locked out.
+The administrator's own connection uses a different port than applications do, and logs in with a certificate. So it can
+work while applications are locked out, and only this separate check would notice.
 """
 
 from __future__ import annotations
@@ -59,9 +59,11 @@ class NodeHistory:
     def is_registry_due(self, status: RegistryStatus, now_s: float) -> bool:
         """Whether the node's schema registry should be checked now.
 
-        A registry whose process is not running is checked only rarely. But after a failure it is checked every time.
-        Otherwise `doctor --watch` would see the old failure for long enough to send an alert, even if the registry had
-        recovered.
+        A running registry is checked every time. If its process is not running, a check would start the process, so the
+        registry is checked only once per WAKE_INTERVAL_S.
+
+        A registry that has failed is always checked again. Otherwise `doctor --watch` would keep seeing the old failure
+        after the registry had recovered, and would send a false alert.
         """
         if status.is_running or status.is_failing or (self.registry is not None and self.registry.is_problem):
             return True

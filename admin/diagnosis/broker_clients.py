@@ -1,8 +1,11 @@
 """Queries all brokers of a snapshot concurrently, each with its own client.
 
-An error affects only one broker and one part of the snapshot, such as the log directories. After a timeout, the broker
-is still asked for the other parts, because a hung disk blocks only some requests. But these requests get a short
-timeout, and cluster-wide requests go to another broker.
+A snapshot is collected in parts, such as the log directories or the groups. An error affects only one part on one
+broker.
+
+If a request to a broker times out, the broker may just have a hung disk, which blocks only some requests. So the broker
+is still asked for the remaining parts, but with a short timeout. Requests that any broker can answer go to another
+broker.
 """
 
 from __future__ import annotations

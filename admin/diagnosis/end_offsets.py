@@ -1,14 +1,18 @@
 """Finds unusable logs and open transactions from the end offsets of all partitions, with as few lookups as possible.
 
-Each run of `doctor`'s checks asks the leaders for all high watermarks once. A storage error shows an unusable log. A
-last stable offset below the high watermark shows an open transaction.
+Each run of `doctor`'s checks asks the leaders for all high watermarks once. If a partition returns a storage error, its
+log is unusable. The run then asks for the last stable offsets. If one is below the high watermark, the partition has an
+open transaction.
 
-A repeated run, as with `--watch`, asks for the last stable offsets only in topics that have changed. This cannot hide a
-transaction. A topic id, a leader epoch and a high watermark identify a partition's committed records, and a transaction
-that has ended never reopens. So if all three are the same as in the previous run, and no transaction was open then,
-none is open now. Retention, compaction and DeleteRecords only remove records. Truncation, an election and a restart
-change the leader epoch. If a broker is too old to report topic ids or leader epochs, all offsets are requested each
-time.
+A repeated run, as with `--watch`, skips the second lookup for a topic that had no open transaction in the previous run
+and has not changed since. "Not changed" means the same topic id, leader epochs and high watermarks. Skipping cannot
+hide a transaction:
+
+- A new transaction appends records, which raises the high watermark. A transaction that has ended never reopens.
+- Truncation, an election and a restart change the leader epoch.
+- Retention, compaction and DeleteRecords only remove records.
+
+If a broker is too old to report topic ids or leader epochs, nothing is skipped.
 """
 
 from __future__ import annotations

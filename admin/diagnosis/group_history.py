@@ -76,8 +76,8 @@ class Rebalance(NamedTuple):
 def rebalances(records: Iterable[Record]) -> Iterator[Rebalance]:
     """Yields the rebalances that these `__consumer_offsets` records show, in order.
 
-    When a group with members switches to another rebalance protocol, the coordinator writes the group again with the
-    same generation. This does not count as a rebalance.
+    When a group switches to another rebalance protocol while it has members, the coordinator writes a second record
+    with the same generation. That record is not counted as a rebalance.
     """
     latest: dict[str, Rebalance] = {}
     for each in _read_generations(records):

@@ -249,10 +249,10 @@ class Broker(Struct):
         return bool(self.log_dirs) and all(each.is_cordoned for each in self.log_dirs)
 
     def read_status(self, status: Status[T]) -> T | None:
-        """Returns a status that the broker reported.
+        """Returns one of the statuses that the broker reported, such as its disk forecast.
 
-        If the broker did not report the status, the result is normally None. But a few statuses are stored in a field
-        of their own, and the result is then that field's default.
+        If the broker did not report the status, the result is None. The exceptions are the statuses in
+        `_STATUS_FIELDS`. Each of them has its own field in this class, and the result is that field's default value.
         """
         if status in _STATUS_FIELDS:
             value: T | None = getattr(self, _STATUS_FIELDS[status])

@@ -1,12 +1,17 @@
 """Decides when `doctor --watch` sends a message. A pure state machine.
 
-A problem is reported once checks have found it for `hold_s` in total, and counts as resolved once it has been absent
-for `hold_s`. So a node's restart causes no message, and a crash loop causes only one. One fault causes several
-findings, which begin and end at different times. Therefore a message reports all current problems together. Likewise,
-the message about a resolved problem is delayed for a while if other problems are about to be resolved too.
+These rules keep the number of messages low:
 
-A problem does not count as absent if the latest check could see less of the cluster than the check that found the
-problem.
+- A problem is reported once checks have found it for `hold_s` in total. So a node's restart causes no message.
+- A problem is resolved once it has been absent for `hold_s` without interruption. So a crash loop causes one message,
+  not one for each crash.
+- One fault often causes several problems, which begin at different times. So when the first of them is reported, the
+  message includes all other current problems.
+- Those problems also end at different times. So the message about a resolved problem waits for a while if other
+  problems are about to be resolved too.
+
+A check may miss a problem only because it cannot see part of the cluster, such as an unreachable broker. The problem
+then does not count as absent (`_is_hidden`).
 """
 
 from __future__ import annotations
@@ -177,8 +182,11 @@ class ProblemTracker:
 def _is_hidden(problem: _Problem, check: Check) -> bool:
     """Whether a known problem may be absent from `check` only because the check could not see the whole cluster.
 
-    An unreachable part of the cluster is normally reported as a problem itself. So if the check found no problems at
-    all, the user must have excluded that part with `--ignore`. The unreachable part then does not make the result True.
+    For example, an earlier check found a full disk on broker 2. Now broker 2 is unreachable, so `check` does not find
+    the full disk, although it may still be full.
+
+    The unreachable broker is normally a problem in `check` itself. If `check` has no problems at all, the user must
+    have excluded that broker's problem with `--ignore`. The unreachable broker then does not make the result True.
     """
     if check.gaps is None:
         return problem.gaps is not None

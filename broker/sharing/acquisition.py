@@ -1,23 +1,24 @@
 """Chooses the records that a fetch acquires. These are pure functions of `Runs`.
 
-A fetch takes three steps. `next_range` names the offsets to look for, the caller finds their batches in the log, and
-`acquire` delivers them. Records that are due for redelivery come first. New records follow, up to the limit on record
-locks. Unless the member asks for a strict limit, whole batches are delivered, so both the member's record limit and the
-limit on locks can be exceeded by one batch.
+A fetch takes three steps: `next_range` names the offsets to look for, the caller finds their batches in the log, and
+`acquire` locks the records for the member. The rules:
 
-An offset without a record is a gap (`record_gaps.py`). It is archived before any delivery, and no limit counts it.
+- Records that are due for redelivery come first. New records follow, up to the group's limit on record locks.
+- Whole batches are delivered, unless the member asks for a strict limit. So a fetch can exceed the member's record
+  limit and the limit on locks, each by up to one batch.
+- An offset without a record (`record_gaps.py`) is archived instead of delivered, and counts toward no limit.
+- Records that fail repeatedly are redelivered in ever smaller portions, and one at a time on their last attempt. So a
+  record that crashes its consumers does not cause its neighbours to be archived too.
 
-Records that are postponed by a backoff or a delay must not block other records. So in a group with a redelivery backoff
-or a delivery delay, the limit on locks counts only the records that are available now, are acquired, or are being
-archived. Kafka counts all offsets from the start offset on.
+A group can postpone records, with a redelivery backoff or a delivery delay. The delay is counted from the newest
+timestamp in a batch, by the leader's clock. Kafka counts all offsets from the start offset on toward the limit on
+locks, so postponed records would soon block all others. In a group that postpones records, the limit therefore counts
+only the records that are available now, acquired, or being archived.
 
-Records that fail repeatedly are redelivered in ever smaller portions, and one at a time on their last attempt. So a
-record that crashes its consumers does not cause its neighbours to be archived too. Counterpart: SharePartition.acquire;
-KIP-932, KIP-1206.
+Such a group's memory is bounded by a second limit: a partition tracks at most RUNS_MAX ranges of records. At that
+limit, it delivers no new records until the oldest ones are finished.
 
-A delivery delay is counted from the newest timestamp in a batch, by the leader's clock. A partition tracks up to 10,000
-ranges of records in different states. At that limit, the partition delivers no new records until the oldest records are
-finished.
+Counterpart: SharePartition.acquire; KIP-932, KIP-1206.
 """
 
 from __future__ import annotations

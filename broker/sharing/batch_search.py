@@ -98,8 +98,10 @@ def find_batches(log: Log, search: BatchQuery, end_offset: int, finder: GapFinde
 
 
 def find_remote_batches(records: RemoteRecords, search: BatchQuery, end_offset: int, finder: GapFinder) -> FoundBatches:
-    """Finds the batches that hold the requested offsets, in `records` that were read from remote storage up to
-    `end_offset`. It also finds their gaps: the offsets that have no record to deliver. Blocks on the disk.
+    """Like `find_batches`, but searches `records`, which were read from remote storage up to `end_offset`.
+
+    Returns the batches that hold the requested offsets, and their gaps (the offsets that have no record to deliver).
+    Blocks on the disk.
     """
     try:
         batches = _read_headers(records.pread, 0, records.size, search)

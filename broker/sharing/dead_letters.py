@@ -7,10 +7,15 @@ topic's partition count. They are written at least once, with acks=all.
 No dead letter is written if the log shows that the offset has no record, for example after compaction. A record that
 retention has deleted does get a dead letter.
 
-While the dead letter topic is unavailable, the records stay in flight and the write is retried. If the topic rejects a
-batch, its dead letters are written one by one. A record is archived without a dead letter only if the group may not use
-the topic, or if the topic rejects that dead letter. A metric counts the records without a dead letter, and the broker
-logs the reason. Counterpart: ShareGroupDLQStateManager.
+If a write fails:
+
+- While the dead letter topic is unavailable, the records stay in flight and the write is retried.
+- If the topic rejects a batch, its dead letters are written again one by one. If the topic rejects one of these, that
+  record is archived without a dead letter.
+- If the group may not use the topic, the records are archived without dead letters.
+
+A metric counts the records that got no dead letter, and the broker logs the reason. Counterpart:
+ShareGroupDLQStateManager.
 """
 
 from __future__ import annotations
@@ -145,8 +150,10 @@ class DeadLetterWriter:
 async def _find_gaps(source: SharePartition, offsets: Sequence[int]) -> set[int]:
     """Returns which of the sorted offsets have no record, and so need no dead letter.
 
-    Compaction may have removed a record after its delivery, and Kafka and older releases also deliver offsets that have
-    no record. Where the log cannot be read, each offset is assumed to have a record.
+    An archived offset can lack a record for two reasons. Compaction may have removed the record after its delivery. Or
+    the offset was delivered by Apache Kafka or an older release, which deliver even offsets without a record.
+
+    If the log cannot be read at an offset, the offset is assumed to have a record.
     """
     log, is_read_committed = source.replica.log, source.group.settings.is_read_committed
     gaps: set[int] = set()

@@ -1,9 +1,10 @@
 """Finds the offsets among a log's batches that have no record to deliver to a share group.
 
-Compaction leaves gaps between batches and within them, and a transaction marker takes an offset. A batch's header shows
-that records are missing, but not which ones. So a batch with missing records is decoded. An offset counts as a gap only
-if a batch with a valid checksum shows that it has no record. Kafka delivers all these offsets, and relies on its Java
-client to report them as gaps.
+Such offsets are called gaps. Compaction leaves gaps between batches and within them, and a transaction marker's offset
+is a gap too. Apache Kafka delivers gaps like any other offset, and relies on its Java client to report them.
+
+A batch's header shows that records are missing, but not which ones. So a batch with missing records is decoded. Its
+checksum is verified first, so that damage is never mistaken for a gap.
 """
 
 from __future__ import annotations
@@ -34,9 +35,10 @@ class GapFinder:
     def find(self, batches: Sequence[LogBatch], read: Read, wait: bool) -> tuple[int, list[range]]:
         """Finds the offsets in the batches that have no record.
 
-        Returns two values: the number of batches before the first damaged batch; and the offset ranges in those batches
-        that have no records, in order. If `wait` is False, raises BlockingIOError instead of reading the disk or
-        decoding records.
+        The search stops at the first damaged batch. Returns (the number of intact batches before it, the offset ranges
+        without records in these batches, in order).
+
+        If `wait` is False, raises BlockingIOError instead of reading the disk or decoding records.
         """
         known: dict[LogBatch, list[range]] = {}
         gaps: list[range] = []

@@ -28,8 +28,8 @@ class ShareSettings(NamedTuple):
     is_strict: bool | None = None
     """Whether a fetch gets at most `max_records` records, even if that splits a batch. If False, it gets whole batches.
 
-    With None, a share partition starts with whole batches. It switches to the strict limit if a member gets more
-    records than it asked for and then lets their lock expire.
+    None means automatic. A share partition then starts with whole batches, so a member may get more records than it
+    asked for. If the lock on those records expires, the share partition switches to the strict limit.
     """
     backoff_ms: int = 0
     backoff_max_ms: int = 300_000

@@ -1,14 +1,19 @@
 """A share partition: one partition as one share group consumes it. This module does the I/O for its records in flight.
 
-It loads the records' delivery state from the share coordinator, finds records in the log, writes changes back, and
-keeps one timer for all locks and postponed records. Waiting fetches are served in the order of their arrival, and only
-while there are records: an append does not wake a hundred idle workers. A share partition is closed when this broker
-stops leading the partition. After `close` it does nothing more. Counterpart: SharePartition.
+It loads the records' delivery state from the share coordinator, finds records in the log, and writes state changes
+back. One timer serves all locks and postponed records. Waiting fetches are served in the order of their arrival, and
+only while there are records, so an append does not wake a hundred idle workers. A share partition is closed when this
+broker stops leading the partition, and then does nothing more. Counterpart: SharePartition.
 
-A new group's start offset comes from `share.auto.offset.reset`. The leader stores that offset at the first of three
-events: there is a record to deliver or delay, the last worker leaves, or a worker has waited for 10 s. If the start
-offset is in remote storage and this node has no access to the store, the group gets KAFKA_STORAGE_ERROR instead of
-skipping those records.
+A new group's start offset comes from `share.auto.offset.reset`. The leader stores that offset at the share coordinator
+as soon as one of these happens:
+
+- There is a record to deliver or delay.
+- The last worker leaves.
+- A worker has waited for 10 s.
+
+The start offset may be in remote storage, to which this node may have no access. The group then gets
+KAFKA_STORAGE_ERROR, so that it does not skip the remote records.
 """
 
 from __future__ import annotations
@@ -61,14 +66,17 @@ SEARCHES_AT_ONCE: Final = 4
 finds nothing if the offsets have no records, or if the records are aborted or delayed.
 """
 VERIFY_INTERVAL_S: Final = 5.0
-"""How often a share partition checks whether its state at the share coordinator was replaced, for example by an offset
-reset. The check is needed only while members are fetching without causing any write to the coordinator.
+"""How often a share partition checks that its state at the share coordinator has not been replaced.
+
+An offset reset, for example, replaces the state. Each successful write to the coordinator counts as a check. So a
+separate check is made only while members keep fetching without causing any write.
 """
 IDLE_START_STORE_S: Final = 10.0
 """How long the leader waits for a new group's first record before it stores the group's start offset anyway.
 
-Kafka waits indefinitely, which can skip records. If the leader changes before an offset is stored, the new leader
-starts the group at the log end as of the group's next fetch. Records written before that fetch are never delivered.
+Apache Kafka waits indefinitely, which can skip records. Suppose a new group starts at the log end, and the leader
+changes before that offset is stored. Producers write to the new leader. At the group's next fetch, the new leader finds
+no stored offset and starts the group at the new log end. The records written in between are never delivered.
 """
 START_STORE_RETRY_S: Final = 1.0
 _TICK_S: Final = 0.001
@@ -275,12 +283,14 @@ class SharePartition:
             self.close(_error_for_member(result))
 
     def verify_state(self, *, is_urgent: bool) -> None:
-        """Closes the share partition if its state at the share coordinator has been replaced, by an offset reset or by
-        the deletion of the group.
+        """Asks the share coordinator whether the stored state has been replaced, and closes the share partition if so.
 
-        The coordinator does not notify the leader of such changes. These changes happen only while the group has no
-        members. But the share partition can still be loaded then, if the connection of a dead member is still open.
-        With `is_urgent`, nothing is delivered until the coordinator has responded.
+        An offset reset or the deletion of the group replaces the state, and the coordinator does not notify the leader.
+        Both require a group without members, so normally no share partition is loaded at that time. But a dead member's
+        connection may still be open and keep the share partition loaded, with the old state.
+
+        By default, the check runs at most once per VERIFY_INTERVAL_S. With `is_urgent` it runs now, and nothing is
+        delivered until the coordinator has responded.
         """
         if self._records is None or not (is_urgent or self._context.clock.monotonic() >= self._verify_due_s):
             return
@@ -319,11 +329,11 @@ class SharePartition:
         self.wake()
 
     def store_start_at_end(self) -> bool:
-        """Stores the group's start offset at the share coordinator before an idle share partition closes, if no offset
-        is stored yet. Returns whether this call has started a write.
+        """Stores the group's start offset at the share coordinator, if none is stored yet.
 
-        Without a stored offset, `share.auto.offset.reset=latest` would skip the records that arrive before the group
-        returns.
+        This is called before an idle share partition closes. Without a stored offset, the group would apply
+        `share.auto.offset.reset` again when it returns, and `latest` would skip the records that arrived meanwhile.
+        Returns whether this call has started a write.
         """
         if self._is_start_stored or self._has_tried_at_end or self._records is None or self.failure is not None:
             return False

@@ -1,12 +1,15 @@
 """Reads the stored state of a share partition, and repairs that state if it covers records that the log has lost.
 
-The state and the records are in different logs. A power failure or an unclean election can truncate the records while
-the state survives. New records then get offsets that the state marks as already processed. Apache Kafka would never
-deliver these new records.
+The state and the records are in different logs. Suppose a group has processed the offsets up to 100, and then a power
+failure or an unclean election truncates the partition to offset 90. The state survives. New records get the offsets
+from 90 on, which the state marks as already processed. Apache Kafka would never deliver these records.
 
-Once the log has grown again, its end offset no longer reveals the loss, but the leader epochs do. The stored state has
-the epoch of the last leader that used it, and that leader cannot have delivered a record from a later epoch. If the
-epochs are inconclusive, the data losses that the controller has recorded are used.
+Once the log has grown past 100 again, its end offset no longer reveals the loss. But the leader epochs do. The state
+includes the epoch of the last leader that used it, and that leader cannot have delivered a record from a later epoch.
+So if the state covers such records, it refers to the lost records that had the same offsets.
+
+There are also harmless reasons for an outdated epoch in the state (see `find_truncation`). If one of them may apply,
+the list of data losses that the controller has recorded decides.
 
 The repair happens only when a worker fetches from the partition. Until then, the reported lag is too low.
 """
@@ -100,11 +103,11 @@ def _end_of(stored: StateResult) -> int:
 
 
 def _repair_calls(stored: StateResult, leader_epoch: int, end_offset: int) -> list[Call]:
-    """Returns the two share coordinator calls that remove all offsets from `end_offset` on from the stored state.
+    """Returns the two share coordinator calls that cut the stored state off at `end_offset`.
 
-    The first is `Initialize`, the only call that can lower the start offset. `Initialize` also clears the state, so the
-    second call, a `Write`, restores the part below `end_offset`. If that write is lost, some records are delivered
-    twice.
+    The first is `Initialize`, the only call that can lower the start offset. But it also clears the rest of the state.
+    So the second call, a `Write`, restores the state of the offsets below `end_offset`. If that write is lost, some
+    records are delivered twice.
     """
     start_offset = min(stored.start_offset, end_offset)
     kept: list[StateBatch] = [

@@ -2,15 +2,15 @@
 
 `client/availability/stop_check.py` collects the inputs. Apache Kafka has no counterpart.
 
-The rules cover all partitions, including internal ones and any that are unavailable already. A partition that is being
-reassigned must be writable both before and after the move. A replica is not counted as available if its disk is full or
-its broker does not respond.
+The rules:
 
-A voter is not counted as available if it lags or its certificate has expired. With an expired certificate, the voter
-could not connect for the next election. Apache Kafka's controllers do not report expired certificates.
-
-All nodes that one `serve --processes` runs stop together. So a check for one of these nodes treats all of them as
-stopping, even those that are down.
+- Every partition counts, including internal ones and those that are unavailable already.
+- A partition that is being reassigned must stay writable with both its old and its new replicas.
+- A replica is unavailable if its disk is full or its broker does not respond.
+- A voter is unavailable if it lags. It is also unavailable if its certificate has expired, because it could not connect
+  for the next election. Apache Kafka's controllers do not report expired certificates.
+- The nodes of one `serve --processes` command stop together. So a check for one of these nodes treats all of them as
+  stopping, even those that are down.
 """
 
 from __future__ import annotations
@@ -181,9 +181,11 @@ def find_obstacles(
 ) -> list[Obstacle]:
     """Returns the reasons why the `stopping` nodes cannot stop safely, or an empty list if they can.
 
-    Each partition that would be unavailable after the stop is a reason, even if it is unavailable already. The same
-    holds for the quorum. `down` maps the id of each broker that is not running to an explanation. The metadata may
-    still list these brokers as in sync. `liveness` is None for a cluster without a KRaft quorum.
+    There is one reason for each partition that would be unavailable after the stop, even if it is unavailable already.
+    The controller quorum is checked in the same way.
+
+    `down` has the brokers that are not running, with an explanation for each broker id. They count as down even if the
+    metadata still lists them as in sync. `liveness` is None for a cluster without a KRaft quorum.
     """
     found = [] if liveness is None else list(_check_quorum(stopping, liveness))
     for each in partitions:

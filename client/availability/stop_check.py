@@ -1,13 +1,12 @@
-"""Collects the state of a cluster for the rules in `client/availability/rules.py`. Every command and route that says
-whether a node can stop goes through `collect`.
+"""Collects the state of a cluster for the rules in `client/availability/rules.py`.
 
-A `ClusterSource` only fetches the data. The commands' source uses Kafka's admin API
-(`client/availability/admin_source.py`), and the source of the `/can-stop` route uses the node's metadata and
-connections (`broker/web/can_stop.py`). A node or a replica counts as available only if current data shows that it
-works. Apache Kafka has no counterpart.
+Every command and HTTP route that says whether a node can stop goes through `collect`. Each passes a `ClusterSource`,
+which only fetches the data. The commands fetch it with Kafka's admin API (`client/availability/admin_source.py`). The
+`/can-stop` route uses its node's own metadata and connections (`broker/web/can_stop.py`).
 
-A node that has just died is still listed as in sync. So the check watches which nodes are really running. That takes
-one second, or up to five if a node is down.
+A node or a replica counts as available only if current data shows that it works. The metadata is not enough, because it
+still lists a node that has just died as in sync. So the check also watches which nodes are really running. That takes
+one second, or up to five if a node is down. Apache Kafka has no counterpart.
 """
 
 from __future__ import annotations
@@ -188,9 +187,11 @@ def _may_share_host(node: int, other: int, brokers: Mapping[int, RegisteredBroke
 def _may_be_companion(node: int, silent: int, own: Sequence[Directory], is_companion: IsCompanion) -> bool:
     """Whether the unresponsive broker `silent` may run in the same system service as `node`, and so stop with it.
 
-    This matters because `silent` may only be restarting, and may still count as a voter. Since `silent` does not
-    respond, its log directories are unknown. So the guess is based on the two node ids, and on `own`, the log
-    directories of `node`, if it has any.
+    A broker that does not respond may only be restarting, and may still count as a voter. So it matters whether
+    stopping `node` would stop that broker too.
+
+    Normally a broker's own log directories show which service runs it, but those of `silent` are unknown. So this
+    function guesses from the two node ids and from `own`, the log directories of `node`.
     """
     return is_companion(silent, node, [each.path for each in own] or [folder_of(".", node)])
 
@@ -198,9 +199,11 @@ def _may_be_companion(node: int, silent: int, own: Sequence[Directory], is_compa
 def _why_unwritable(name: TopicPartition, directories: Sequence[Directory]) -> str | None:
     """Returns why a broker cannot write to its replica of a partition: `disk full` or `log directory offline`.
 
-    Returns None if the broker can write. `directories` are the broker's log directories. If none of them lists the
-    replica, it is assumed to be in an offline directory, because offline directories list no replicas. If no directory
-    is offline either, the disk is assumed to have been too full to create the replica.
+    Returns None if the broker can write. `directories` are the broker's log directories.
+
+    If no directory lists the replica, the cause is inferred. An offline directory lists no replicas, so if the broker
+    has one, the replica is assumed to be there. Otherwise the disk is assumed to have been too full to create the
+    replica.
     """
     holding = [each for each in directories if name in each.sizes and not each.error]
     if any(not each.is_full for each in holding):

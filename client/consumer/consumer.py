@@ -176,9 +176,11 @@ class Consumer:
     ) -> PollResult[T]:
         """Returns the next records. The positions move only when the caller passes the result to `advance`.
 
-        If there are no records yet, returns an empty result at once; `waiting_for` then tells when to poll again. Once
-        there is a first record, it waits up to `timeout_s` for a total of `min_bytes`. If `min_bytes` is not positive,
-        it waits only while more records keep arriving.
+        If no records have arrived yet, this returns an empty result at once. `waiting_for` then tells the caller when
+        to poll again.
+
+        If some records have arrived, this waits up to `timeout_s` until they total `min_bytes`. If `min_bytes` is not
+        positive, it waits only while more records keep arriving.
         """
         if self._subscription is None and not self._assigned:
             raise IllegalStateError("Consumer is not subscribed to any topics or assigned any partitions")

@@ -86,9 +86,10 @@ class LenientDecoder:
         return self._serde_or_cause
 
     def _describe(self, schema_id: SchemaId, source: Source, message: str | None) -> tuple[FieldType, set[bytes]]:
-        """Returns the type of the values that a schema describes, and a set of JSON prefixes.
+        """Returns the type of the values that a schema describes, and the JSON prefixes of its union values.
 
-        Each prefix, such as `{"Cat":`, begins the JSON wrapper that names one branch of a union in the schema.
+        Avro's JSON encoding wraps a union value in an object that names its branch, as in `{"Cat": {...}}`. The set has
+        a prefix such as `{"Cat":` for each branch of each union in the schema.
         """
         from schemas.branches import find_unions
 

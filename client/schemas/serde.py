@@ -1,12 +1,13 @@
 """Converts keys and values between Confluent's wire format and JSON. A `Serde` is thread-safe.
 
-`decode` is for callers that do not know whether a record has a schema. It limits its requests:
-
-    a registry that is down or refuses    is not called for PAUSE_S
-    an unknown id                         is not requested again for PAUSE_S
-    a source with many unknown ids        gets one request per second (plain numbers and hashes can look like ids)
-
 `read` is for callers that expect a schema. It raises an error if the data cannot be decoded.
+
+`decode` is for callers that do not know whether a record has a schema. It limits its requests to the registry:
+
+- If the registry is down or rejects a request, it is not called for PAUSE_S.
+- If the registry does not know an id, that id is not requested again for PAUSE_S.
+- Plain numbers and hashes can look like schema ids. So if a topic's keys or values have many unknown ids, they get only
+  one lookup per second.
 """
 
 from __future__ import annotations
@@ -108,7 +109,8 @@ class Serde:
         self._misses_paid: Cache[Source | None, float] = Cache(REMEMBERED_MAX)
         """The state of the rate limit on lookups of unknown schema ids, by source (a topic's keys, or its values).
 
-        Each value is the time at which the source has its full allowance of MISSES_FREE lookups again.
+        A source starts with an allowance of MISSES_FREE lookups. Each unknown id uses up one, and one is regained every
+        MISS_S seconds. The value is the time at which the allowance will be full again.
         """
 
     def decode(self, data: bytes | None, source: Source | None = None, headers: Headers = ()) -> Decoded | None:

@@ -1,10 +1,13 @@
 """JSON over HTTP to one of a registry's URLs, on persistent connections. Thread-safe.
 
-Redirects are not followed, so credentials go only to the configured URLs. After a temporary failure a request goes to
-the next URL, and after the last URL the request is retried with a backoff. Counterpart: RestService.
+Redirects are not followed, so credentials go only to the configured URLs. Counterpart: RestService.
 
-No retry begins more than 30 s after the first attempt. Unlike Confluent's client, this client does not retry in two
-cases: if the URL has never accepted a connection, or if a DELETE may already have taken effect.
+After a temporary failure, a request goes to the next URL. When all URLs have failed, the request is retried with a
+backoff. No retry begins more than 30 s after the first attempt. Unlike Confluent's client, this client does not retry
+in two cases:
+
+- The connection failed, and the URL has never responded. The URL is then probably wrong.
+- The request is a DELETE that may already have taken effect.
 """
 
 from __future__ import annotations

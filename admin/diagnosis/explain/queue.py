@@ -145,8 +145,9 @@ def _add_flight(share: SharePartitionFacts, reported: Mapping[str, Any] | None, 
 def sentences(group: str, shares: list[SharePartitionFacts], *, lists_jobs: bool = True) -> Iterator[str]:
     """Yields the sentences that explain a share group's backlog.
 
-    If `lists_jobs` is false, in-flight records are not listed. A partition then gets its own sentence only if it has no
-    leader or has reached its limit of in-flight records.
+    By default, partitions with a backlog are described one by one, with their in-flight records. If `lists_jobs` is
+    false, in-flight records are left out, and only the blocked partitions are described. A partition is blocked if it
+    has no leader or has reached its limit of in-flight records.
     """
     left = [each for each in shares if each.records or each.runs]
     unknown = [each.partition for each in shares if each.records is None]

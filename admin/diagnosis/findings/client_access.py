@@ -81,9 +81,11 @@ def _of_closed_port(
 ) -> Iterator[Finding]:
     """Yields a finding for a broker's client port that this machine cannot connect to.
 
-    Nodes also test each other's ports. If their reports already produce a finding for this port, nothing is yielded. If
-    another node can connect to the port, the fault may be in this machine's network. The finding then only says that
-    the port could not be checked.
+    The nodes also test each other's ports, and the result depends on what they report:
+
+    - If their reports already produce a finding for this port, nothing is yielded.
+    - If another node can connect to the port, the fault may be in this machine's network. The finding then says only
+      that the port could not be checked.
     """
     wanted = broker.id, CLIENTS_LISTENER
     by_peers = [each for peer in snapshot.brokers for each in peer.health.report.listeners]

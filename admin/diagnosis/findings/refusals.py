@@ -86,10 +86,10 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _has_note(key: RefusalKey) -> bool:
-    """Whether `doctor` shows a note after even one rejected request of this kind.
+    """Whether a single rejected request of this kind is enough for `doctor` to show a note.
 
-    The result is True for ACL denials and for rejected group members. Fenced static members are an exception, because
-    fencing is normal when a new instance starts before the old one stops.
+    This is the case if an ACL denied the request, or if a coordinator rejected a group member. It is not the case if a
+    static member was fenced, because that is normal when a new instance starts before the old one stops.
     """
     return key.kind is RefusalKind.DENIAL or find_member_cause(key) not in (None, MemberCause.INSTANCE_ID_FENCED)
 
