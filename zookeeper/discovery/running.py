@@ -1,6 +1,6 @@
 """Decides a running node's next step, from its role in the quorum and the contents of ZooKeeper.
 
-This module does no I/O. It also handles two unusual situations.
+This module does no I/O. The next two paragraphs describe the unusual situations that it handles.
 
 A second cluster appears. ZooKeeper loses its data while the running cluster cannot reach it. A node with an empty disk
 then finds no cluster in ZooKeeper, and founds a second one. If the original cluster reconnects within ten minutes, the
