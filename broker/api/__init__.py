@@ -1,12 +1,16 @@
 """Handles Kafka requests. Start with `api.py`, which lists the APIs. `dispatch.py` runs them, and `handlers/` has a
 module for each.
 
-A handler's return value determines when the connection's next request may start. After a response or a future, the
-request has taken effect, so the next one starts immediately. After a coroutine, the next request starts only when the
-coroutine ends. So batches of an idempotent producer cannot be reordered, and a long poll does not block a heartbeat.
-Kafka starts no request until the previous response is sent. Where clients could notice the difference, this broker
-behaves like Kafka. For example, a batch for a partition with too few in-sync replicas is not rejected until the earlier
-batches on the same connection have their responses.
+A handler's return value determines when the connection's next request may start:
+
+- A response or a future means that the request has taken effect. The next request starts immediately, so a long poll
+  does not block a heartbeat.
+- A coroutine means that the request has not taken effect yet. The next request starts only when the coroutine ends, so
+  the batches of an idempotent producer cannot be reordered.
+
+Kafka, by contrast, starts no request until it has sent the previous response. Where clients could notice the
+difference, this broker waits too. For example, before it rejects a batch because of too few in-sync replicas, it waits
+for the responses to the connection's earlier batches.
 
 Besides Produce and Fetch, these requests have a fast path or a cache inside their general path: OffsetCommit,
 OffsetFetch, ConsumerGroupHeartbeat, Metadata, ListOffsets and ApiVersions. A follower's appends, coordinator writes and

@@ -9,8 +9,9 @@ all records that the reply depends on. Sessions, timers and waiting joins are so
 and are lost with leadership. When a broker loses leadership, it first fails all pending replies, so no offset commit is
 acknowledged and then truncated.
 
-A coordinator that is cut off from the network does not learn that it has been replaced. Its writes are never committed,
-but it could return stale offsets, and a transaction would then process records twice. So before it returns stable
-offsets (`require_stable`), it confirms that it is still the leader. Either all in-sync replicas must have just fetched,
-or the active controller must commit a record (`broker/cluster/metadata_freshness.py`).
+A broker that is cut off from the network does not learn that another broker has become the coordinator. Its writes do
+no harm, because they are never committed. But it could return stale offsets, and a transaction would then process
+records twice. So before a coordinator returns stable offsets (`require_stable`), it confirms that it still leads the
+shard's partition. Either of two things confirms this: all in-sync replicas have just fetched, or the active controller
+commits a record (`broker/cluster/metadata_freshness.py`).
 """

@@ -1,12 +1,15 @@
 """Decides whether the records of one group in one topic have waited too long. A pure state machine.
 
-A group is *watched*, which means that its backlog is reported, if it has its own lag limit or has consumed steadily for
-some time. Batch jobs and tests never consume steadily. A watched group need not have members, because a crashed
-consumer leaves none.
+A group's backlog is reported if the group is *watched*: it has its own lag limit, or it has consumed steadily for some
+time. This leaves out batch jobs and tests, which never consume steadily. A watched group need not have members, because
+a crashed consumer leaves none.
 
-A stalled partition stays stalled until one of three things happens: its committed offset moves, no unread record is
-left, or the member that reads it reduces its total backlog to a new low. A member that reaches such a new low is also
-not reported as too slow.
+A stalled partition stays stalled until one of these things happens:
+
+- Its committed offset moves.
+- No unread record is left.
+- The member that reads the partition brings its total backlog, over all its partitions, to a new low. The member is
+  then busy catching up elsewhere, and is not reported as too slow either (member_backlog.py).
 """
 
 from __future__ import annotations
@@ -53,8 +56,9 @@ class BacklogTracker:
     def note_subscriptions(self, has_own_members: bool, thresholds: Thresholds, now_s: float) -> None:
         """Records whether only some of the group's members subscribe to the topic (`has_own_members`).
 
-        A change of this flag is stored only after it has lasted a while. The reason is rolling deployments: if the new
-        version of an application drops the topic, old and new members have different subscriptions for a short time.
+        During a rolling deployment this can be true by accident. If the new version of an application drops the topic,
+        only the old members subscribe to it for a short time. So a new value is stored only after it has lasted a
+        while.
         """
         is_change = has_own_members != self.state.has_own_members
         self._subscriptions_changed_s = min(self._subscriptions_changed_s, now_s) if is_change else math.inf

@@ -1,12 +1,14 @@
 """Counts the records of one partition that were deleted before a monitored group had read them. Does no I/O.
 
-A committed offset below the log start offset does not prove a loss, because consumers fetch long before they commit. So
-deleted offsets count as lost only once the group's next commit is overdue, or if a commit jumps over them. Compaction
-is not counted, because it does not move the log start offset.
+A committed offset below the log start offset does not prove a loss, because a consumer may have fetched the records and
+not committed them yet. So deleted offsets count as lost only once the group's next commit is overdue, or if a commit
+jumps over them. Compaction is not counted, because it does not move the log start offset.
 
-If a group has no members, it is unknown whether a consumer ran between two commits. This module assumes that no
-consumer ran, and marks the loss as uncertain. A loss is also uncertain if a member may have fetched the records before
-they were deleted.
+A loss is marked as uncertain in two cases:
+
+- A member may have fetched the records before they were deleted.
+- The group has no members, so it is unknown whether a consumer ran between two commits. The records are counted as if
+  no consumer ran.
 """
 
 from __future__ import annotations
@@ -18,14 +20,15 @@ import msgspec
 MARKERS_MAX: Final = 10
 """The maximum number of unread offsets that may be deleted without being reported as lost.
 
-Up to this number, the offsets are assumed to hold only transaction markers. They are still reported if a real record
-was found among them.
+Transaction markers have offsets too, but consumers never receive them. So this many deleted offsets are assumed to be
+markers, unless a real record is known to be among them.
 """
 JUMP_STEPS: Final = 2
-"""The factor by which a commit must exceed the previous commit's advance to count as skipping deleted records. A
-smaller advance may mean that the consumer processed the records before their deletion.
+"""The factor that decides whether a commit has skipped deleted records.
 
-For example, the previous commit advanced by 100 offsets. With a factor of 2, a commit that passes more than 200 deleted
+When a commit moves past deleted offsets, the consumer has either processed the records before their deletion, or
+skipped them. To tell which, the number of deleted offsets is compared with the advance of the previous commit. For
+example, the previous commit advanced by 100 offsets. With a factor of 2, a commit that passes more than 200 deleted
 offsets has skipped them.
 """
 

@@ -18,11 +18,14 @@ class LagSample(NamedTuple):
 def sum_positions(positions: Collection[Position], partitions: int, now_s: float) -> LagSample:
     """Returns a group's total lag, and the longest time that one of its unread records has waited.
 
-    In a partition without a commit, only records that arrived after the lag monitor first saw the group are counted.
-    The total is then only a lower bound. The waiting time ignores topics that the members no longer read.
+    `partitions` is the number of partitions in the group's topics. The total lag is only a lower bound in two cases:
 
-    `partitions` is the number of partitions in the group's topics. `positions` can have fewer entries, for example if a
-    group without members has committed in only some partitions. A total above 0 is then a lower bound too.
+    - A partition has no commit. Only the records that arrived after the lag monitor first saw the group are counted
+      there.
+    - `positions` has fewer entries than `partitions`, and the total is above 0. This happens, for example, if a group
+      without members has committed in only some partitions.
+
+    The waiting time ignores topics that the members no longer read.
     """
     has_members = any(each.has_members for each in positions)
     lag, waited_s, is_lag_unknown, is_wait_unknown = 0, 0.0, False, False

@@ -1,13 +1,18 @@
 """Decides whether one member of a group is reducing its total backlog. Does no I/O.
 
-A client library passes fetched records to its application one partition at a time. While a member works through old
-records, the records in one of its partitions can therefore wait longer than the lag limit, even at full speed.
+A client library passes fetched records to its application one partition at a time. So while a member works through a
+backlog at full speed, one of its partitions can wait for longer than the lag limit, and look stalled. This module
+recognizes that case by the member's total backlog over all its partitions.
 
-The state is kept per partition, in `Position`, so it survives rebalances and restarts of the application.
+These things reduce the total backlog, but do not count as progress:
 
-A commit counts as progress only if its records had waited at least half the lag limit. Otherwise a healthy partition
-could hide a stuck one. Two other things are not progress either: the deletion of records, and the rare commits of a
-partition that keeps up. Consumers that use `assign()` cannot be told apart, so they are treated as one member.
+- A commit of records that had waited less than half the lag limit. Otherwise a healthy partition could hide a stuck
+  one.
+- A commit in a partition where the member keeps up but commits rarely.
+- The deletion of records.
+
+The state is kept per partition, in `Position`, so it survives rebalances and restarts of the application. Consumers
+that use `assign()` cannot be told apart, so they are treated as one member.
 """
 
 from __future__ import annotations
@@ -31,9 +36,10 @@ def track_commits(positions: Collection[Position]) -> bool:
 
     `positions` are the member's partitions. Call this after each sample, because it also updates their `above_commit`.
 
-    `note_progress` also compares the backlog with the member's lowest backlog so far, but that alone is not enough. The
-    lowest backlog is reset at every sample until some record has waited as long as the lag limit. So a slow member that
-    commits rarely would seem to reach a new low with each commit.
+    `note_progress` needs this check in addition to its own, which looks for a new low of the total backlog. A new low
+    alone can mislead. Until some record has waited as long as the lag limit, the recorded low is reset to the current
+    backlog at every sample. A slow member that commits rarely would fall below that low with each commit, although its
+    backlog grows from one commit to the next.
     """
     total = sum(each.above_commit + each.growth for each in positions)
     has_moved = any(each.last_move for each in positions)
@@ -68,7 +74,8 @@ def note_progress(positions: Collection[Position], limit_s: float, now_s: float)
 def _works_off_backlog(position: Position, limit_s: float) -> bool:
     """Whether the latest commit in a partition shows that the consumer is working through a backlog of old records.
 
-    This is False for a consumer that keeps up but commits rarely, even though its uncommitted records look old too.
+    A consumer that keeps up but commits rarely also commits records that look old, because they count as unread until
+    the commit. This function returns False for such a consumer.
     """
     earlier_wait = position.last_move.earlier_wait if position.last_move else None
     is_age_known = earlier_wait is not None and not earlier_wait.is_lower_bound

@@ -89,9 +89,10 @@ class Position(msgspec.Struct, eq=False, gc=False):
     """
     sampled_start: int = 0
     earlier_start: int = 0
-    """The log start offset from two samples ago. It is used to detect that the group has skipped deleted records. That
-    check needs a log start offset that was read before the committed offset. The log start offset from the last sample
-    may have been read too late.
+    """The log start offset from two samples ago, which is used to detect that a commit has skipped deleted records.
+
+    That check needs a log start offset from before the commit. The one from the last sample is not safe: the group may
+    have committed after that sample read the committed offset, but before it read the log start offset.
     """
     sampled_end: int | None = None
     sampled_wait_s: float = 0.0
@@ -246,8 +247,9 @@ class Position(msgspec.Struct, eq=False, gc=False):
         """Returns how long the group has stalled (`stalled_s`), capped at the age of the oldest unread record
         (`waited_s`).
 
-        The cap does not apply while retention is deleting unread records. The records from the start of the stall are
-        then gone, so the oldest remaining record is younger than the stall.
+        The cap does not apply while retention is deleting unread records. For example, a group has stalled for two
+        hours, and retention keeps one hour of records. The oldest unread record is then only one hour old, but the
+        result is two hours.
         """
         loses_records = self.committed < self.history.start and (self.is_readable or not self.skipped_to)
         return stalled_s if waited_s and loses_records else min(stalled_s, waited_s)

@@ -13,11 +13,10 @@ import msgspec
 from protocol.extensions.group_lag import Progress
 
 OVERDUE_FACTOR: Final = 1.5
-"""The factor that decides when a group's lag has stopped growing or shrinking.
+"""The factor that decides when a group's lag has stopped growing or shrinking. With a factor of 1.5:
 
-For example, the lag usually reaches a new peak every 60 s. With a factor of 1.5, the lag has stopped growing after 90 s
-without a new peak. Likewise, the lag has stopped shrinking if it reaches no new low within 1.5 times the oldest unread
-record's wait.
+- If the lag usually reaches a new peak every 60 s, it has stopped growing after 90 s without a new peak.
+- If the oldest unread record has waited 200 s, the lag has stopped shrinking after 300 s without a new low.
 """
 
 

@@ -59,8 +59,9 @@ class WatchedGroupStore:
     def receive(self, shards: WatchedShards, own: Collection[int]) -> None:
         """Stores the monitoring state of groups that another broker has sent.
 
-        `own` lists the shards that this broker coordinates. For those shards, the local state wins, and only groups
-        that are missing locally are added. Such groups may have been recorded while this broker was down.
+        `own` lists the shards that this broker coordinates. In any other shard, the received state replaces the local
+        state. In this broker's own shards the local state is kept, and only missing groups are added. Another
+        coordinator may have recorded those groups while this broker was down.
         """
         for shard, groups in shards.items():
             self._replace(shard, groups | self._shards.get(shard, {}) if shard in own else groups)

@@ -39,9 +39,10 @@ async def _create_unless_revoked(
     """Creates a delegation token. If the sender's credential is revoked meanwhile, closes the connection instead of
     responding.
 
-    Revoking a credential removes the user's tokens. The controller may create the new token just after that, and the
-    client must not receive it. So this function waits until the new token appears in this node's metadata. Any earlier
-    revocation is visible by then too.
+    Revoking a credential removes the user's existing tokens. But the controller may create the new token just after the
+    revocation, and the client must not receive that token. So this function responds only when the new token has
+    appeared in this node's metadata. Metadata changes arrive in order, so an earlier revocation has arrived by then
+    too.
     """
     response = await context.ask_controller(request)
     clock = context.node.clock

@@ -1,9 +1,15 @@
 """Authorization and error responses shared by the delegation token APIs.
 
-Unauthenticated clients, and clients that authenticated with a token, may not use these APIs (KIP-48). The active
-controller knows nothing about the client connection behind a forwarded request. The controller checks only two things:
-that the client did not authenticate with a token, and that the client may create any token that it requests for another
-user. Counterpart: allowTokenRequests of KafkaApis and ControllerApis.
+Unauthenticated clients, and clients that authenticated with a token, may not use these APIs (KIP-48). The node to which
+the client is connected checks this (`may_ask`).
+
+The controller cannot see the client's connection behind a forwarded request. So it checks only two things about the
+client (`refusal`):
+
+- The client did not authenticate with a token.
+- If the client requests a token for another user, it has the CreateTokens permission for that user.
+
+Counterpart: allowTokenRequests of KafkaApis and ControllerApis.
 """
 
 from __future__ import annotations

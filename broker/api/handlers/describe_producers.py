@@ -1,7 +1,7 @@
 """DescribeProducers (API key 61), version 0: the producers and open transactions of local partitions (KIP-664).
 
-A follower can add a tagged field to the request. The leader then also lists the producers whose last sequence number
-may be wrong (protocol/extensions/certain_sequences.py).
+A follower can add a tagged field to the request, to ask which sequence numbers it can trust. The leader then also lists
+the producers whose last batch may have been removed by compaction (protocol/extensions/certain_sequences.py).
 
 Counterpart: KafkaApis.handleDescribeProducersRequest, UnifiedLog.activeProducers.
 """

@@ -22,8 +22,9 @@ def identify_reader(session: FetchSession, params: FetchParams, context: Request
     """Makes a fetch session check all its partitions again if the sender, the ACLs or the fetch parameters have
     changed.
 
-    A fetch normally neither reads nor authorizes the session's idle partitions. So without this function, an idle
-    partition would not be checked against a new ACL, for example.
+    A fetch normally skips the session's idle partitions, which have no new records. It neither reads nor authorizes
+    them. Without this function, a consumer would get no error for an idle partition after an ACL change has revoked its
+    access.
     """
     authorizer = context.node.authorizer
     connection = context.connection

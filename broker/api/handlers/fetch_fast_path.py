@@ -56,8 +56,9 @@ if the fetch may still wait for data, and False if it has already waited.
 def try_fetch(handle: Handle, read: Read, frame: Frame, context: RequestContext) -> Result:
     """Serves a Fetch request on the fast path, or returns None if the request needs the general path.
 
-    A fetch may also have to switch to the general path later. This function then calls `handle` to handle the whole
-    request there, or `read` to only read the partitions.
+    Sometimes the need for the general path shows only when it is too late to return None, for example after the fetch
+    has waited for data. The fetch then continues through one of two callbacks. `handle` runs the whole request on the
+    general path. `read` only reads the partitions there, and is used if the fetch session has already been updated.
     """
     request = _native.read_fetch(frame)
     if request is None:

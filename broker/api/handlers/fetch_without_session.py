@@ -170,8 +170,11 @@ def _respond(idle: IdleResponses | None, result: _ReadResult, params: FetchParam
 def _available_bytes(params: FetchParams, replica: Replica, requested: Asked) -> int:
     """Returns how many bytes a waiting fetch could now read from a partition.
 
-    If `min_bytes` is at most 1, any new record is enough, so this returns `min_bytes` without measuring. It also
-    returns `min_bytes` if measuring fails. In both cases the fetch stops waiting.
+    If the partition has new records, this function returns `min_bytes` instead of their size in two cases. Either case
+    ends the wait:
+
+    - `min_bytes` is at most 1, so any new record is enough.
+    - The size cannot be measured.
     """
     _, _, offset, _, partition_max, _ = requested
     log = replica.log

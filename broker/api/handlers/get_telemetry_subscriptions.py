@@ -2,10 +2,10 @@
 
 This broker requests cumulative counters, which Prometheus expects; Apache Kafka requests deltas.
 
-librdkafka shows its user a message when it is assigned a client instance id. That is rare with Apache Kafka, which
-assigns ids only if it has a metrics plug-in, but nearly every node here accepts metrics. To avoid the message,
-librdkafka gets no id until a metrics subscription matches the client. The client repeats the request after each
-interval, with or without an id.
+The response normally assigns a client instance id, and librdkafka then shows its user a message. Users of Apache Kafka
+rarely see the message, because Kafka assigns ids only if it has a metrics plug-in. Here nearly every node accepts
+metrics, so nearly every user would see it. Therefore librdkafka gets no id until a metrics subscription matches the
+client. A client without an id still repeats the request after each interval, and so learns of a later subscription.
 
 Counterpart: ClientMetricsManager.processGetTelemetrySubscriptionRequest.
 """

@@ -56,8 +56,8 @@ async def require_share_state_topic(context: RequestContext) -> None:
 def with_offsets_topic(context: RequestContext, act: Callable[[], T]) -> T | Coroutine[Any, Any, T]:
     """Calls `act` once this broker's metadata has the topic `__consumer_offsets`, or after a short timeout.
 
-    The wait matters just after the topic is created. Another broker may learn of the topic first, and already name this
-    broker as a client's coordinator.
+    The wait matters just after the topic is created. Another broker may learn of the topic first, and tell a client
+    that this broker is its coordinator. The client's request can then arrive before this broker knows the topic.
     """
     if context.node.auto_topics.serves(GROUP_METADATA_TOPIC):
         return act()

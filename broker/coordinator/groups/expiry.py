@@ -1,16 +1,22 @@
 """Expires offsets, and deletes groups that have neither members nor offsets.
 
-Only unused offsets expire. If a group has been empty for the retention time, all its offsets expire. In a stable
-consumer group, only the offsets of topics without subscribers can expire. In a group that has never had members, each
-offset expires by its own age. No offset expires during a rebalance (KAFKA-13636) or while a transaction is pending. All
-relevant timestamps are in the log, so retention is unaffected by a failover or restart.
+Only unused offsets expire:
 
-Counterparts: OffsetMetadataManager.cleanupExpiredOffsets, OffsetExpirationCondition; KIP-211.
+- If a group has been empty for the retention time, all its offsets expire.
+- While a group has members, only its offsets in topics without subscribers can expire.
+- If a group has never had members, each offset expires by its own age.
 
-The offsets of deleted topics are removed too, committed and pending ones. If the topic has been recreated, offsets of
-the new topic are kept; they have another topic id, or were written after the deletion. While a transaction is open, a
-partition can have offsets of both the old and the new topic. A tombstone would remove both, so the removal waits for
-that transaction to end. Counterpart: OffsetMetadataManager.onPartitionsDeleted.
+No offset expires while a classic group rebalances (KAFKA-13636), or while an open transaction has an offset for the
+same group and partition. All relevant timestamps are in the log, so retention is unaffected by a failover or restart.
+
+This module also removes the committed and pending offsets of deleted topics. If a topic has been recreated, its new
+offsets are kept. They are recognized by their topic id, or by having been written after the deletion.
+
+While a transaction is open, a group can have two offsets in one partition: one from the deleted topic and one from the
+recreated topic. A tombstone would remove both, so the removal waits until the transaction ends.
+
+Counterparts: cleanupExpiredOffsets and onPartitionsDeleted of OffsetMetadataManager, OffsetExpirationCondition;
+KIP-211.
 """
 
 from __future__ import annotations

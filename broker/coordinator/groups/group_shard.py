@@ -262,8 +262,9 @@ class GroupShard:
     def _remove_orphans(self) -> Iterator[None]:
         """Removes the offsets of deleted topics after the shard is loaded, in case an earlier coordinator missed them.
 
-        It is safe to treat a topic as deleted if it is missing from this node's metadata. That metadata includes this
-        node's election as coordinator, so it is newer than anything that an earlier coordinator saw.
+        A topic counts as deleted if this node's metadata lacks it. The topic cannot merely be too new for this node:
+        the metadata already has this node's election as coordinator, and the topic existed before that election, when
+        an earlier coordinator stored its offsets.
         """
         topics: set[tuple[str, Uuid]] = set()
         for offsets in (self.store.committed, *self.store.pending.values()):

@@ -1,22 +1,20 @@
 """Rebalances classic groups after a log has lost records, so that their members read the corrected offsets.
 
-A running consumer keeps its position in memory, so moving its committed offset back (lost_offsets.py) has no effect at
-first. The consumer reads that offset only when a rebalance begins a new *generation* of its group.
+After such a loss, the coordinator moves the group's committed offsets back (lost_offsets.py). But a running consumer
+keeps its position in memory, and reads its committed offset again only after a rebalance.
 
-A rebalance has costs. It waits for dead members, and it applies `auto.offset.reset` to partitions without a committed
-offset, which can skip records. So groups that correct their own positions are left alone. A group that lacks a
-committed offset in some partitions rebalances only if it has provably read lost records. Before that rebalance, the
-coordinator commits the start offset of the empty partitions, and gives the group time to commit in the others
-(uncommitted_partitions.py).
+A rebalance has costs, though. It waits for dead members. It also applies `auto.offset.reset` to partitions without a
+committed offset, which can skip records. So not every group rebalances. The first matching rule decides:
 
-The first matching rule applies:
-
-1. A cooperative group never rebalances, because its members would keep their positions.
+1. A cooperative group never rebalances, because its members would keep their positions anyway.
 2. A group that subscribes to a missing topic does not rebalance, because some clients would assign no partitions.
-3. A group of only Java, librdkafka or franz-go consumers corrects its own positions. It rebalances only if it has
-   committed in every partition, always without a leader epoch: nothing else then separates old commits from new ones.
+3. A group of only Java, librdkafka or franz-go consumers corrects its own positions, and normally does not rebalance.
+   The exception is a group that has committed in every partition, always without a leader epoch. Without epochs, only a
+   new generation lets the coordinator tell commits of old positions from commits of new ones.
 4. A group that has committed in every partition rebalances at once.
-5. Any other group rebalances only if a committed offset is beyond the log's new end.
+5. Any other group rebalances only if it has provably read lost records: a committed offset is beyond the log's new end.
+   Before the rebalance, the coordinator commits the start offset of the empty partitions, and gives the group time to
+   commit in the others (uncommitted_partitions.py).
 """
 
 from __future__ import annotations
@@ -87,7 +85,8 @@ class LossRebalances:
         return old if old is not None and old.group is self._classic.groups.get(group_id) else None
 
     def is_ending(self, group_id: str, generation: int | None, loss: Loss) -> bool:
-        """Whether a rebalance is pending that will end this generation of the group because of `loss`.
+        """Whether the coordinator has decided to rebalance the group because of `loss`, and `generation` is from before
+        that rebalance.
 
         `loss` is the event in which a partition's log lost its last records. If `generation` is None, the group's
         current generation is checked.

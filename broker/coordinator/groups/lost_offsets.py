@@ -3,13 +3,14 @@
 For example, a group has committed offset 100, and a power failure shortens the log to 90. New records get the offsets
 from 90 on, so the group has to continue at 90. `broker/metadata/losses.py` announces such losses.
 
-The commit time of a stored offset tells whether it is from before a loss. Commits after a loss are always given a later
-time than the loss, even if the clock is behind. A background sweep stores the corrections. Until the sweep has
-finished, offsets are also corrected whenever they are read.
+Stored offsets: an offset is from before a loss if its commit time is not later than the time of the loss. To make that
+reliable, a commit after a loss is always given a later time than the loss, even if the clock is behind. A background
+sweep stores the corrected offsets. Until the sweep has finished, offsets are also corrected whenever they are read.
 
-A consumer that survives the loss may commit an old position later. Such a commit is recognized by its old leader epoch.
-Many clients send no epoch, so a classic group may also have to rebalance (loss_rebalances.py). All commits from the
-generation before that rebalance then count as old positions. Incoming commits are checked for one day after the loss.
+Incoming commits: a consumer that keeps running through the loss still has position 100 in memory, and may commit it
+later. So commits are checked for one day after the loss. An old position is recognized by its old leader epoch. Many
+clients send no epoch, so their classic group may have to rebalance (loss_rebalances.py). Every commit from the
+generation before that rebalance then counts as an old position.
 """
 
 from __future__ import annotations
@@ -45,14 +46,15 @@ OLD_POSITIONS_MAX: Final = 10_000
 """The maximum number of entries in `LostOffsets._old_positions`, which remembers consumer positions from before a log
 lost records.
 
-When it is full, the oldest entry is dropped. That partition's next commit may then be moved back unnecessarily. This
-can repeat records, but never skips any.
+At the limit, the oldest entry is dropped. The group's next commit in that partition may then be mistaken for an old
+position, and be moved back. This can repeat records, but never skips any.
 """
 POLL_INTERVAL_MS: Final = 300_000
-"""How long a consumer may still commit its old position after a log has lost records.
+"""For how long after a log has lost records a commit from outside the group may be a consumer's old position.
 
-This matters for commits that do not come from a group member. During this time, such a commit is assumed to come from a
-running consumer. Afterwards it is assumed to come from an admin tool.
+A commit without a generation comes either from a consumer that uses `assign()` or from an admin tool. During this time,
+it is assumed to come from a consumer that kept running through the loss, and may be moved back. Afterwards it is
+assumed to come from an admin tool.
 """
 NO_EPOCH: Final = -1
 LATEST: Final = -1
@@ -89,10 +91,10 @@ class LostOffsets:
         self._old_positions: OrderedDict[OffsetKey, int] = OrderedDict()
         """For each group and partition, a committed offset that is assumed to be from before the log lost records.
 
-        Normally a commit's leader epoch shows whether its position is old, but some clients always send epoch 0. So the
-        first offset that such a client commits beyond the log's new end is assumed to be old, and is remembered here.
-        If the client commits the same offset again, that commit is moved back too. A commit of a different offset is
-        stored unchanged.
+        Normally a commit's leader epoch shows whether its position is old, but some clients always send epoch 0. For
+        such a client, the first commit beyond the log's new end is assumed to be old. For example, the log was
+        shortened to 90, and the client commits 100. That commit is moved back to 90, and 100 is remembered here.
+        Further commits of 100 are moved back too. A commit of 101 is stored unchanged.
         """
         self._is_sweeping = False
         self._is_sweep_due = False

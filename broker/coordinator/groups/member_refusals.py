@@ -1,11 +1,12 @@
 """Records each client that a group rejects because of a setting.
 
-The rejection goes to the node's log, and to the node's table of refused requests.
+The rejection goes to the node's log, and to the node's table of refused requests. Errors that clients handle by
+themselves, such as MEMBER_ID_REQUIRED, UNKNOWN_MEMBER_ID and NOT_COORDINATOR, are not recorded.
 
-Errors that clients handle by themselves, such as MEMBER_ID_REQUIRED, UNKNOWN_MEMBER_ID and NOT_COORDINATOR, are not
-recorded. A client's restart must not cause an alarm either. But the new process often conflicts with the old one until
-the old session has timed out. So a conflict with other members is reported as a problem only if it outlasts their
-session timeouts. The conflict is forgotten once a member with the same settings is admitted.
+Some rejections are conflicts with the current members, such as an instance id that is already in use. An ordinary
+restart can cause one, because the old process stays a member until its session times out. That must not raise an alarm.
+So a conflict is reported as a problem only if it lasts longer than the members' session timeouts. The conflict is
+forgotten once the group admits a client with the same settings as the rejected one.
 """
 
 from __future__ import annotations
@@ -123,9 +124,9 @@ class MemberRefusals:
     def on_admitted(self, applicant: Applicant) -> None:
         """Clears the recorded rejections that are resolved, now that `applicant` has been admitted to the group.
 
-        These are the rejections of members with the same settings. A rejection for lack of a common assignor is also
-        cleared if the applicant has only added assignors. For example, "range" was rejected and "range, sticky" is
-        admitted.
+        A rejection is resolved if the rejected client had the same settings as `applicant`. A rejection for lack of a
+        common assignor is also resolved if `applicant` lists all of the rejected client's assignors and more. For
+        example, a client with "range" was rejected, and now one with "range, sticky" is admitted.
         """
         for cause in _CONFLICTS:
             self._table.forget(_build_key(applicant, cause))

@@ -93,8 +93,9 @@ class NewPartitionCommits:
     def finish_loading(self) -> Iterator[None]:
         """Schedules commits of offset 0 in recently added partitions, in case the previous coordinator missed them.
 
-        This runs after the shard is loaded. It skips a group that is already assigned one of the new partitions. Such a
-        group may have started after the partitions were added.
+        This runs after the shard is loaded. A group is skipped if one of the new partitions is already assigned to it.
+        That group may have started only after the partitions were added, and then `auto.offset.reset` should decide
+        where it begins.
         """
         by_topic = _index_by_topic(self._growth.list_recent())
         for group_id in list(self._store.committed.by_group) if by_topic else ():

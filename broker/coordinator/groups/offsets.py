@@ -1,10 +1,13 @@
 """The offsets of all groups of a shard: committed ones, and those that wait for the end of their transaction.
 
 All of this state is rebuilt from the log. An offset that is committed in a transaction is pending until the
-transaction's marker comes. If the transaction commits, the offset becomes the group's offset, unless a later record has
-meanwhile set the offset for the same partition. "Later" refers to the positions of the offset records in the log, not
-to the position of the marker. So compaction, which keeps only the last record of a key, cannot change the outcome. A
-tombstone removes pending offsets as well. Counterparts: OffsetMetadataManager, OffsetAndMetadata; KIP-98, KIP-447.
+transaction's marker comes. A tombstone removes both committed and pending offsets.
+
+If a partition has several offsets, the one whose record is last in the log wins. The position of the marker does not
+count. For example, a transaction writes offset 10, an ordinary commit writes offset 20, and then the transaction
+commits. The group's offset is 20. Compaction also keeps the last record of a key, so it cannot change the outcome.
+
+Counterparts: OffsetMetadataManager, OffsetAndMetadata; KIP-98, KIP-447.
 """
 
 from __future__ import annotations

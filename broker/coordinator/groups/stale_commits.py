@@ -1,22 +1,25 @@
 """Prevents a consumer's position in a deleted topic from being committed for a new topic of the same name.
 
-Before version 10, OffsetCommit names no topic id, so a commit does not say which of the two topics it means. But
-members take their positions when a generation or epoch of their group begins. So if a subscribed topic is deleted
-during a generation, all commits of that generation for that name are *stale*. The coordinator stores the start offset
-of the new topic instead. Storing nothing would make a member with `auto.offset.reset=latest` skip records at its next
-rebalance. Apache Kafka stores stale commits as they are, and the group skips records.
+For example, a member is at offset 100 when its topic is deleted and recreated. It then commits 100. Before version 10,
+OffsetCommit has no topic id, so the commit does not say which of the two topics it means. Apache Kafka stores the
+offset, and the group skips the first 100 records of the new topic.
 
-The coordinator ends such a generation with a rebalance, but only once all its deleted topics exist again. While a
-subscribed topic is unknown, kafka-go and Sarama cannot complete a rebalance, and would stop reading their other topics
-too. The rebalance is skipped if the members find the new topic's start by themselves and a rebalance would reset their
-positions in other topics. In that case a commit's leader epoch shows whether it is stale.
+Members take their positions when a generation (or epoch) of their group begins. So if a subscribed topic is deleted
+during a generation, every commit of that generation for the topic's name is *stale*. The coordinator does three things:
 
-A member may not have committed anything before that rebalance. So OffsetFetch returns 0 for a missing offset to the
-first generation that reads the new topic. That 0 is not stored, because otherwise a group that never commits would
-return to 0 at every restart.
+1. It stores the start offset of the new topic in place of a stale offset. If it stored nothing, a member with
+   `auto.offset.reset=latest` would skip records at its next rebalance.
+2. It ends the generation with a rebalance, once all the deleted topics exist again. It must wait for that, because
+   kafka-go and Sarama cannot complete a rebalance while a subscribed topic is missing. They would stop reading their
+   other topics too.
+3. It answers OffsetFetch with 0 if the group has no offset in the new topic, because a member may not have committed
+   before the rebalance. Only the first generation that reads the new topic gets this answer. The 0 is not stored, or a
+   group that never commits would return to 0 at every restart.
 
-Current versions of Java, librdkafka and franz-go find the new start by themselves. Their groups rebalance only if the
-new topic has more partitions than the old one.
+Current versions of Java, librdkafka and franz-go find the start of the new topic by themselves. Their groups skip the
+rebalance if it would reset their positions in other topics, unless the new topic has more partitions than the deleted
+one (see `_keeps_positions`). The generation then continues, and a commit's leader epoch shows whether the commit is
+stale.
 """
 
 from __future__ import annotations
@@ -187,8 +190,12 @@ class StaleCommits:
     def _keeps_positions(self, group: Group | None, stale: set[str]) -> bool:
         """Whether a group should skip the rebalance that normally follows when its topics are deleted and recreated.
 
-        The rebalance is skipped if two conditions are met. The group's members find the start of the recreated topics
-        by themselves. And a rebalance would reset their positions in other topics to `auto.offset.reset`.
+        The rebalance is skipped if all of these are true:
+
+        - The members find the start of the recreated topics (`stale`) by themselves.
+        - The group also reads other topics, and has no committed offsets. A rebalance would reset its positions in
+          those topics to `auto.offset.reset`.
+        - The recreated topics have no more partitions than the group is already assigned.
         """
         if not stale or not isinstance(group, ClassicGroup):
             return False

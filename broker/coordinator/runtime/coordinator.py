@@ -128,11 +128,13 @@ class CoordinatorRuntime(Generic[S]):
     ) -> None:
         """Runs an operation on the partition's shard. The operation's records may belong to a `transaction`.
 
-        `complete` is called once, with a reply or an error. It gets the reply when all state that the reply shows is
-        committed. An error may come from the operation or from the append, or be NOT_COORDINATOR or
-        UNKNOWN_SERVER_ERROR. If the shard does not finish loading soon, the error is COORDINATOR_LOAD_IN_PROGRESS.
-        After the write timeout, the error is REQUEST_TIMED_OUT, and the records may still be committed later.
-        `complete` must not start another operation.
+        `complete` is called once, and must not start another operation. It gets the reply when all state that the reply
+        shows is committed. Or it gets one of these errors:
+
+        - an error from the operation or from the append
+        - NOT_COORDINATOR or UNKNOWN_SERVER_ERROR
+        - COORDINATOR_LOAD_IN_PROGRESS, if the shard does not finish loading soon
+        - REQUEST_TIMED_OUT after the write timeout, in which case the records may still be committed later
         """
         context = self.contexts.get(partition)
         if context is None:

@@ -66,13 +66,17 @@ class _Transactions:
 class LatestRecords:
     """Finds the last record of each key while a coordinator's log is loaded.
 
-    Coordinator logs are compacted, so these records alone determine the state. But compaction lags, and never touches
-    the active segment. In that segment, a thousand groups may have a million commits, which take ten seconds or more to
-    decode and replay. Finding the last record of each key takes a microsecond per record.
+    Coordinator logs are compacted, so the last record of each key is all that a shard needs. But compaction lags, and
+    never touches the active segment. That segment may hold a million commits of a thousand groups. Decoding and
+    replaying them all takes ten seconds or more, whereas finding the last ones takes a microsecond per record.
 
-    The outcome of each transaction is known before the first batch is read. Aborted records are skipped, committed
-    ones are treated as ordinary records, and markers are not needed. Records of undecided transactions are kept as
-    pending, alongside the committed ones. Tombstones are kept, and clear the pending records of their key.
+    The scan is told the outcome of each transaction in advance, so it ignores the markers:
+
+    - Records of aborted transactions are skipped.
+    - Records of committed transactions are treated as ordinary records.
+    - Records of open transactions are kept as pending, in addition to the last committed record of their key.
+
+    Tombstones are kept, and clear the pending records of their key.
     """
 
     def __init__(self, undecided: Mapping[int, int]) -> None:

@@ -1,9 +1,13 @@
 """The coordinators' interface to their log, which is a partition of an internal topic that this node leads.
 
 Every call takes the leader epoch that the caller expects, and fails with NOT_LEADER_OR_FOLLOWER once the partition has
-a different epoch. Listeners get the high watermark with the epoch in which it was reached. After a leader change, this
-broker may truncate its coordinator's uncommitted records and then, as a follower, see the high watermark pass their
-offsets. Without the epoch, the coordinator would conclude that the truncated records were committed (KAFKA-20634).
+a different epoch.
+
+Listeners get each high watermark together with the leader epoch in which it was reached. Suppose that a coordinator
+appends a record at offset 50, and this broker loses leadership before the record is committed. As a follower, the
+broker truncates the record and copies the new leader's records, and the high watermark passes 50. Without the epoch,
+the coordinator would conclude that its own record was committed (KAFKA-20634).
+
 Kafka's counterparts: PartitionWriter, CoordinatorPartitionWriter, CoordinatorLoaderImpl.
 """
 
@@ -53,8 +57,8 @@ class PartitionWriter(Protocol):
     ) -> bool:
         """Deletes the records below `offset`, provided that all records below `synced_offset` are on disk.
 
-        The later records replace the deleted ones, so they must be durable first. If they are not on disk yet, this
-        method starts a sync and returns False.
+        The records between `offset` and `synced_offset` supersede the deleted ones, so they must be durable first. If
+        they are not on disk yet, this method deletes nothing, starts a sync and returns False.
         """
         ...
 

@@ -1,8 +1,10 @@
 """Removes or replaces obsolete entries, such as expired offsets, from a shard in slices of a few milliseconds.
 
-A shard may have a million entries, so a scan takes many loop iterations. Requests run in between, so each candidate is
-rechecked in the iteration that removes it. Obsolete entries are collected across slices until they fill a batch. The
-next slice then waits until that batch is committed. An error ends the sweep, and the caller retries later.
+A shard may have a million entries, so a scan takes many iterations of the event loop. The scan collects obsolete
+entries until they fill a batch. It then writes the batch, and continues once the batch is committed.
+
+Requests run between the slices, and may change an entry that was already collected. So each entry is checked again just
+before its record is written. An error ends the sweep, and the caller retries later.
 """
 
 from __future__ import annotations

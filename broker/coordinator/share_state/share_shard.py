@@ -50,12 +50,16 @@ _DELETE: Final = ("share-delete-records",)
 
 
 class LogPruner:
-    """Keeps the log of a shard short. `__share_group_state` is not compacted, because updates build on each other.
+    """Keeps a shard's partition of `__share_group_state` short, by deleting its obsolete records.
 
-    All records before the oldest snapshot that is still needed can be deleted. A share partition without traffic would
-    keep its old snapshot forever and so block the deletion. It therefore gets a new snapshot periodically. The state of
-    deleted topics gets a tombstone. Counterparts: ShareCoordinatorOffsetsManager, snapshotColdPartitions and
-    maybeCleanupShareState of the shard.
+    The topic is not compacted, because a share partition's state is its last snapshot plus all later updates. Instead,
+    the log is deleted up to the oldest snapshot that is still needed. Two kinds of share partition would keep an old
+    snapshot forever, and so block the deletion:
+
+    - A share partition without traffic. It gets a new snapshot periodically.
+    - A share partition of a deleted topic. It gets a tombstone.
+
+    Counterparts: ShareCoordinatorOffsetsManager, snapshotColdPartitions and maybeCleanupShareState of the shard.
     """
 
     def __init__(
@@ -95,8 +99,8 @@ class LogPruner:
     def _records_max(self) -> int:
         """The number of new records after which the shard's log is pruned, which deletes its obsolete records.
 
-        Pruning may write a snapshot of each share partition. So this number grows with the number of share partitions,
-        which keeps snapshots a small part of the log.
+        Each pruning may write a new snapshot of every share partition. With a fixed number and many share partitions,
+        the log would consist mostly of these snapshots. So the number grows with the number of share partitions.
         """
         return max(self._settings.records_between_prunings, 4 * len(self._states))
 

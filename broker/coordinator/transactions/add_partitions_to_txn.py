@@ -1,11 +1,13 @@
 """Asks transaction coordinators to verify that partitions are part of a transaction, or to add them.
 
-A partition's leader asks before a producer's first append to it in a transaction (KIP-890). For newer clients, the
-coordinator is asked to add the partition. Older clients add it themselves, so for them the coordinator only verifies.
-The coordinator is the leader of the `__transaction_state` partition that the transactional id hashes to. Each remote
-broker has one request in flight, and calls that arrive meanwhile are batched into the next. A request has one entry per
-transactional id. A new call replaces a queued call with the same or an older producer epoch, because the producer has
-given up on the queued one.
+A partition's leader asks before a producer's first append to the partition in a transaction (KIP-890). For newer
+clients, the coordinator is asked to add the partition. Older clients add it themselves, so for them the coordinator
+only verifies. The coordinator is the leader of the `__transaction_state` partition that the transactional id hashes to.
+
+At most one request is in flight to each remote broker. Calls that arrive meanwhile are queued, and sent together in the
+next request. That request can have only one entry per transactional id. So a new call replaces a queued call for the
+same id, on which the producer has given up. But if the queued call has a newer producer epoch, the new call fails
+instead.
 
 Without a response the error is NETWORK_EXCEPTION, which makes the producer retry. Counterpart:
 AddPartitionsToTxnManager.

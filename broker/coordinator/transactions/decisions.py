@@ -180,12 +180,13 @@ def _end_with_bump(
 ) -> Decision:
     """Returns the next state or an error for an EndTxn in transaction version 2, where every EndTxn bumps the epoch.
 
-    A request with the current epoch ends the current transaction. A request with the previous epoch is a retry,
-    provided that a version 2 client ended the last transaction.
+    A request with the current epoch ends the current transaction. A request with the previous epoch is normally a
+    retry: the first attempt bumped the epoch, and its response was lost.
 
-    Suppose instead that a client from before version 2 ended the last transaction. Its EndTxn did not bump the epoch,
-    so the higher epoch shows that this client has replaced the sender. The sender is therefore fenced. Kafka does not
-    check this, and both clients end up with the same epoch.
+    But it is a retry only if a version 2 client ended the last transaction. Suppose that producer A has epoch 5.
+    Producer B, an older client, takes over the transactional id with epoch 6, and ends a transaction without a bump.
+    Now an EndTxn from A has the previous epoch, yet it is no retry, so A is fenced. Kafka treats the request as a
+    retry, and both producers end up with epoch 6.
     """
     if _is_next(transaction, producer):
         return ErrorCode.CONCURRENT_TRANSACTIONS

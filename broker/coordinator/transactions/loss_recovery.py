@@ -1,18 +1,20 @@
 """Decides the outcome of a shard's transactions after a log may have lost its last records.
 
-If the log is that of a data partition, an open transaction may have lost some of its records, and must not commit. So
+If a data partition has lost records, an open transaction may be missing some of its records, and must not commit. So
 every undecided transaction that includes the partition is aborted, in a new producer epoch.
 
-If the log is the shard's own, the coordinator may have forgotten epochs, partitions and decisions. So the coordinator
-*retires* every producer id from before the loss. It gives the id the highest possible epoch, which fences the producer.
-The next producer gets a new id, and so cannot commit old records by accident.
+If the shard's own log has lost records, the coordinator may have forgotten epochs, partitions and decisions. It then
+recovers as follows:
 
-The shard sends no markers for a retired id, because a marker ends whichever transaction is open in a partition, and
-that transaction may be newer than the one that the shard remembers. Instead each partition's leader asks about its open
-transactions (open_transactions.py). The shard stores a `Commit` that says which records the producer's last commit
-included. An open transaction is committed only if that `Commit` covers it.
+- It *retires* every producer id from before the loss. That is, it gives the id the highest possible epoch, which fences
+  the producer. The next producer gets a new id, and so cannot commit old records by accident.
+- It sends no markers for a retired id. A marker ends whichever transaction of the producer is open in a partition, and
+  that may be a newer transaction than the one that the shard remembers.
+- Instead, each partition's leader asks the coordinator how to end its open transactions (open_transactions.py). For
+  each producer, the shard stores a `Commit` that says which records the last commit included. An open transaction is
+  committed only if that `Commit` covers it.
 
-Everything follows from the log and the metadata, so the next coordinator continues an interrupted recovery.
+The recovery needs only the log and the metadata. So if it is interrupted, the next coordinator continues it.
 """
 
 from __future__ import annotations
@@ -91,9 +93,9 @@ class LossRecovery:
     def _wait_for_markers(self, transaction: Transaction, commit: Commit) -> None:
         """Polls the partitions of a committed transaction until all have written the commit marker.
 
-        Until then, the transactional id gets no new producer. A partition without the marker learns the outcome from
-        the stored `Commit`, which describes the id's last committed transaction. A new producer's commit would
-        overwrite that `Commit` too early.
+        Until then, the transactional id gets no new producer. The reason is that a partition without the marker learns
+        the outcome from the stored `Commit`. The shard keeps only the last `Commit` of each id, so a new producer's
+        commit would overwrite it while that partition still needs it.
         """
 
         def accept(found: CheckResult) -> bool:

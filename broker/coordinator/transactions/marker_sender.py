@@ -1,14 +1,18 @@
 """Sends transaction markers to partition leaders, and retries until every leader has written its markers.
 
-A transaction's partitions are grouped by leader. Each other broker gets one request at a time, with all markers that
-were queued since the previous request. Leaders in this process are called without a connection. Markers that fail are
-grouped again after a pause, or as soon as the metadata changes, because another broker may lead by then. A partition
-that is gone from the metadata needs no marker. A partition without a leader gets its marker once it has a leader. Kafka
-drops such markers, and leaves transactions in the partition that never end.
+A transaction's partitions are grouped by leader. Each remote broker gets one request at a time, with the markers that
+were queued since the previous request. Leaders in this process are called without a connection.
 
-A partition may refuse a marker because it knows a later epoch. If this coordinator's epoch has risen since it sent the
-marker, the marker is sent again. Otherwise the transaction stays incomplete until the coordinator is loaded again, as
-in Kafka.
+If a marker cannot be written, the next step depends on the cause:
+
+- The write failed. The marker is sent again after a pause, or as soon as the metadata changes. The leader is looked up
+  again, because it may have changed.
+- The partition has no leader. The marker waits for one. Kafka drops such markers, which leaves transactions in the
+  partition that never end.
+- The partition is gone from the metadata. It needs no marker.
+- The partition rejects the marker, because it knows a later producer or coordinator epoch. If this coordinator's epoch
+  has risen since it sent the marker, the marker is sent again. Otherwise the transaction stays incomplete until the
+  shard is loaded again, as in Kafka.
 
 The number of waiting markers has no limit of its own, because each transactional id has at most one transaction.
 Counterpart: TransactionMarkerChannelManager, TransactionMarkerRequestCompletionHandler.

@@ -1,9 +1,13 @@
 """Ends the transactions that remain open in this broker's partitions because a log has lost records.
 
-A partition may have lost a marker, or a coordinator may have lost its record of the transaction. A partition's log has
-producer ids but no transactional ids, so the leader cannot tell which coordinator is responsible. It asks all
-coordinators (loss_recovery.py). A producer counts as unknown only once every shard has replied. This module is a
-metadata publisher, and runs after the publishers that elect the coordinators.
+A transaction can stay open forever if its partition has lost the marker, or if its coordinator has lost the record of
+the transaction. So the partition's leader asks the coordinator how to end the transaction (loss_recovery.py).
+
+The partition's log has only the producer id, but it is the transactional id that determines the coordinator. The leader
+therefore asks all coordinator shards. It treats the producer as unknown, and aborts the transaction, only once every
+shard has replied that it does not know the producer id.
+
+This module is a metadata publisher, and runs after the publishers that elect the coordinators.
 """
 
 from __future__ import annotations

@@ -1,14 +1,21 @@
 """Lets the transaction coordinator sync a transaction's partitions to disk, and find where the transaction begins in
 each.
 
-Without replication, only syncs protect a transaction from a power failure. To keep the transaction atomic, the
-following are synced in order: its records and offsets, the commit decision, the markers, and the completion record. The
-flusher combines the syncs of concurrent transactions.
+Without replication, only disk syncs protect a transaction from a power failure. To keep the transaction atomic, its
+parts are synced in this order:
 
-A step is skipped only if the leader's recovery point shows that the data is already synced. The flush settings are not
-trusted for this, because they differ between nodes and may change during a transaction. The first step always needs a
-round trip to the leaders, because the coordinator sees neither the transaction's last writes nor the settings under
-which each leader made those writes. With a single replica, adding partitions to a transaction also waits for a sync.
+1. its records and offsets
+2. the commit decision
+3. the markers
+4. the completion record
+
+With a single replica, adding partitions to a transaction also waits for a sync. The flusher combines the syncs of
+concurrent transactions.
+
+A step is skipped only if the leader's recovery point shows that the data is already on disk. The flush settings are no
+proof of that, because they differ between nodes and may change during a transaction. Step 1 always needs a round trip
+to the leaders. The coordinator sees neither the transaction's last writes nor the flush settings under which each
+leader made them.
 """
 
 from __future__ import annotations

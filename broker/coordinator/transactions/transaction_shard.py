@@ -577,10 +577,10 @@ class TransactionShard:
 def _reply_from_memory(transactional_id: str, reply: T, errors: Iterable[ErrorCode]) -> CoordinatorResult[T]:
     """Builds the result of an operation that writes no record.
 
-    If one of `errors` is fatal for the producer, this broker first confirms that it is still the coordinator. A broker
-    with a hanging disk or without a network may have been replaced without knowing it. The producer's partitions are
-    then added at the new coordinator, but its EndTxn still reaches the old one. In Kafka, the old coordinator responds
-    with a fatal error, which stops the application.
+    If one of `errors` is fatal for the producer, this broker first confirms that it is still the coordinator. Suppose
+    that this broker's disk hangs or its network fails, and another broker becomes the coordinator without this broker
+    noticing. The producer's partitions are added at the new coordinator, but its EndTxn still comes to this broker,
+    which does not know the transaction. Kafka responds with a fatal error then, which stops the application.
     """
     return CoordinatorResult(reply, saw=(transactional_id,), checks_leadership=not _NOT_FATAL.issuperset(errors))
 

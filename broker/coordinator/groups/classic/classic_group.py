@@ -68,11 +68,12 @@ class ClassicGroup:
     previous_state: GroupState = GroupState.DEAD
     generation_id: int = 0
     member_epochs: dict[str, int] = field(default_factory=dict)
-    """The generation that each member last received, by member id. It is set after a consumer group is downgraded to a
-    classic group, when a member's generation may be older than the group's.
+    """The generation that each member last received, by member id. It is filled only after a consumer group is
+    downgraded to a classic group.
 
-    The older generation is accepted until the next rebalance. Kafka rejects the older generation, so the member loses
-    its partitions and its open transaction.
+    In a consumer group, each member has its own epoch, which classic members use as their generation. So after a
+    downgrade, a member's generation may be older than the group's. This coordinator accepts the older generation until
+    the next rebalance. Kafka rejects it, and the member loses its partitions and its open transaction.
     """
     protocol_type: str | None = None
     protocol_name: str | None = None
@@ -104,9 +105,10 @@ class ClassicGroup:
     Partitions that were added since then may need a rebalance (growth_rebalances.py).
     """
     may_lack_leader: bool = False
-    """Whether the group's leader may be unaware that it is the leader. If so, no member watches for new partitions.
+    """Whether the member that leads the group may be unaware of its role. Only the leader watches for new partitions,
+    so in that case no member does.
 
-    This flag is not stored. After a reload, the leader is assumed to know its role.
+    This flag is not stored in the log. After the shard is loaded, the leader is assumed to know its role.
     """
     has_new_member: bool = False
     """Whether a member has joined since the initial rebalance was last delayed."""
@@ -189,9 +191,9 @@ class ClassicGroup:
     def is_rebalance_due(self) -> bool:
         """Whether the group must rebalance because a downgrade from a consumer group has left partitions unassigned.
 
-        The group's record in the log has no field for this flag, so a missing state timestamp stands for True. Kafka
-        does not store the flag at all. After a failover in Kafka, those partitions stay unassigned until a member joins
-        or leaves.
+        This must survive a failover, but the group's record has no field for it. So the downgrade writes the record
+        without a state timestamp, and the missing timestamp means True. Kafka stores nothing. After a failover in
+        Kafka, the partitions stay unassigned until a member joins or leaves.
         """
         return self.state is GroupState.STABLE and self.is_consumer_group and self.current_state_timestamp_ms is None
 
@@ -227,9 +229,11 @@ class ClassicGroup:
     def retained_since_ms(self, commit_timestamp_ms: int) -> int:
         """Returns when the retention period of an offset begins.
 
-        That is the commit time, or the time when the group became empty, whichever is later. Kafka uses only the time
-        when the group became empty. So Kafka deletes the recent commits of consumers that have switched from
-        `subscribe` to `assign`.
+        That is the commit time, or the time when the group became empty, whichever is later.
+
+        The commit time matters for consumers that switch from `subscribe` to `assign`: their group becomes empty, but
+        they keep committing. Kafka counts only from the time when the group became empty, and so deletes even their
+        recent commits.
         """
         if self.is_empty and self.protocol_type is not None and self.current_state_timestamp_ms is not None:
             return max(commit_timestamp_ms, self.current_state_timestamp_ms)

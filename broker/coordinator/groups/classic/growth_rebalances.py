@@ -1,13 +1,18 @@
 """Rebalances a classic group when its topics get new partitions and the group's leader fails to assign them.
 
-In the classic protocol, the group's leader has to notice new partitions. That can fail in three ways. A static leader
-that rejoins with an old JoinGroup version is not told that it is the leader (KAFKA-13435). After a downgrade from a
-consumer group, no member is told that it is the leader. And some clients never check for new partitions. In Apache
-Kafka those partitions then stay unread.
+In the classic protocol, the group's leader has to notice new partitions. That can fail in three ways, and in Apache
+Kafka the partitions then stay unread:
 
-If the leader knows its role, the coordinator first gives it time to refresh its metadata. An earlier rebalance would
-often be wasted, because the leader would assign from its cached metadata. Each new partition causes at most one
-rebalance on a coordinator, so an assignor that leaves partitions out on purpose cannot cause a loop.
+- The leader is a static member that restarts and rejoins with an old JoinGroup version. It is not told that it is still
+  the leader (KAFKA-13435).
+- A consumer group is downgraded to a classic group without a rebalance. No member is told that it is the leader.
+- The leader's client never checks for new partitions.
+
+If the leader knows its role, the coordinator first gives it time to refresh its metadata. A rebalance before that would
+often be wasted, because the leader would assign only the partitions in its cached metadata.
+
+A coordinator starts at most one rebalance for each new partition. So an assignor that leaves partitions out on purpose
+cannot cause endless rebalances.
 """
 
 from __future__ import annotations
@@ -168,14 +173,14 @@ class GrowthRebalances:
     ) -> CoordinatorResult[None] | None:
         """Delays a rebalance until the assigned partitions have committed offsets, or until a timeout.
 
+        After a rebalance, a partition without a committed offset is read from `auto.offset.reset`, which can skip
+        records. If such a partition is empty, this method commits its start offset. If it has records, this method
+        waits for the group to commit.
+
+        A group that has never committed is not delayed, and gets no commits from this method. Such a group would never
+        advance the offsets, and so would rewind to them at every restart.
+
         Returns None when the group may rebalance. Otherwise returns a result with any offsets to commit.
-
-        In a partition without a committed offset, a rebalance would reset the member's position. If that partition is
-        empty, this method commits its start offset. If the partition has records, this method waits for the group to
-        commit.
-
-        A group that has never committed is not delayed, and this method commits nothing for it. Such a group would
-        never update the committed offsets, and so would rewind to them at every restart.
         """
         group, uncommitted = wait.group, self._uncommitted
         if group.protocol_name == COOPERATIVE_ASSIGNOR or not uncommitted.has_commits(group.group_id):

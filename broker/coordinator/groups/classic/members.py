@@ -110,8 +110,9 @@ class ClassicMember:
     def has_satisfied_heartbeat(self) -> bool:
         """Whether the member needs no heartbeats now, because it is waiting for a JoinGroup or SyncGroup response.
 
-        This is always False for a new member, which does not know its id yet. If the client retries the JoinGroup, the
-        client gets a second id. So the first id must be able to time out.
+        This is always False for a new member, which learns its id only from the JoinGroup response. If its client gives
+        up waiting and sends JoinGroup again, the coordinator creates a second member. Nobody uses the first member
+        then, so that member must be able to time out.
         """
         return not self.is_new and (self.awaiting_join is not None or self.awaiting_sync is not None)
 

@@ -192,9 +192,9 @@ class Membership:
     ) -> CoordinatorResult[None]:
         """Starts or continues a rebalance for a member that has just been given an id.
 
-        A restarted static member is still in the log under its old id. Its new id is therefore committed to the log
-        before the member receives it. Kafka skips this step. So after a failover during the rebalance, Kafka's new
-        coordinator knows only the old id, and fences the member.
+        A static member gets a new id when it restarts, while the log still has its old id. If the coordinator failed
+        during the rebalance, the next coordinator would know only the old id, and would fence the member. That happens
+        in Kafka. Here the new id is committed to the log before the member receives it.
         """
         record = renaming_record(group, member, self._settings.group_value_version)
         if record is None:

@@ -136,11 +136,12 @@ class ClassicRebalancer:
 
         This is needed when their positions have become invalid, because a log lost records or a topic was recreated.
 
-        The join phase is extended so that the members can finish any offset reset (`auto.offset.reset`). Otherwise
-        librdkafka may retry an interrupted reset after the rebalance, and skip to the end of the log.
+        A member may be in the middle of an offset reset (`auto.offset.reset`) when the rebalance begins. librdkafka may
+        retry the interrupted reset after the rebalance, and skip to the end of the log. So the join phase is extended
+        by `RESET_WAIT_MS`, which lets the resets finish first.
 
-        There is no extension if a partition lacks a committed offset. The group starts reading that partition at its
-        end, so it would miss the records produced during the extra wait.
+        The join phase is not extended if a partition lacks a committed offset. After the rebalance, the group may start
+        at the end of that partition, and would miss the records that were produced during the extension.
         """
         group.awaits_resets = True
         return self.prepare_rebalance(group, reason, now_ms)

@@ -1,11 +1,16 @@
 """Decides whether the assignment of a stable group is still current when a static member rejoins after a restart.
 
-Only the subscribed topics and their partitions are compared, and only in groups of consumers. The rest of a
-subscription changes with every restart: the owned partitions, the generation, and the user data of sticky assignors and
-of Kafka Streams. Metadata that cannot be parsed causes no rebalance.
+The assignment is outdated in two cases:
 
-Apache Kafka compares only the protocol's name (KAFKA-12759). So in Kafka, nobody reads a topic that the restarted
-consumer has added to its subscription. The same goes for a partition that was added while the group's leader was down.
+- The member now subscribes to different topics.
+- One of its topics has an unassigned partition, for example because the partition was added while the group's leader
+  was down. If the member is the leader, all topics of the group are checked.
+
+Apache Kafka compares only the protocol's name (KAFKA-12759), so nobody reads the new topic or partition there.
+
+The rest of a subscription is not compared, because it changes with every restart: the owned partitions, the generation,
+and the user data of sticky assignors and of Kafka Streams. Only groups of consumers are checked, and metadata that
+cannot be parsed causes no rebalance.
 """
 
 from __future__ import annotations

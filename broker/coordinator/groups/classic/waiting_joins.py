@@ -1,10 +1,12 @@
 """Delays a JoinGroup until the coordinator knows whether its sender shares an assignor with the group.
 
-The log stores only the protocol that a group has chosen, not the others that each member supports. So after a reload, a
-joining member that lacks the chosen protocol may still share another one with all members. Apache Kafka rejects it with
-INCONSISTENT_GROUP_PROTOCOL, which is fatal for clients. Here the group rebalances, which makes the members send their
-protocols again. The joining member stays outside the group until then, so it can never cause a running member to be
-rejected.
+Each member lists the assignors that it supports, but the log stores only the one that the group chose. For example, the
+members support "range" and "sticky", and the group chose "range". After a failover, the new coordinator knows only of
+"range". Then a client joins that supports only "sticky". Apache Kafka rejects the client with
+INCONSISTENT_GROUP_PROTOCOL, which is fatal.
+
+Here the group rebalances instead, which makes the members send their lists again. The client stays outside the group
+until the lists have arrived, so it can never cause a running member to be rejected.
 """
 
 from __future__ import annotations

@@ -91,8 +91,10 @@ def upgrade_group(
 def _is_complete(group: ConsumerGroup, topics: TopicMetadataCache) -> bool:
     """Whether every partition of the group's topics is assigned to a member that subscribes to that topic.
 
-    Kafka assumes this when it upgrades a group. But a partition may have been added just before a static member
-    switches protocol. That switch does not bump the group epoch, so the partition would stay unassigned.
+    Kafka assumes this when it upgrades a classic group, but it can be false. For example, a partition is added, and a
+    static member restarts with the consumer protocol before the group has assigned the partition. The restart upgrades
+    the group without bumping the group epoch. So no new assignment is computed, and the partition would stay
+    unassigned.
     """
     read: dict[Uuid, set[int]] = {}
     for member in group.members.values():

@@ -164,9 +164,10 @@ def target_assignment(
 
     `updated` is that member's new state, which is used instead of its stored state.
 
-    Members are passed to the assignor newest first, whereas Kafka uses hash table order. The `uniform` assignor
-    therefore gives leftover partitions to the oldest members. In a rolling restart those members leave next, so their
-    partitions become free without a revocation.
+    When the partitions do not divide evenly, the `uniform` assignor gives the leftover ones to the members at the end
+    of its input. This function passes the members newest first, so the oldest members get them. That helps in a rolling
+    restart: the oldest members leave next, which frees their partitions without a revocation. Kafka passes the members
+    in hash table order.
     """
     members = dict(group.members)
     previous_id = None if updated.instance_id is None else group.static_members.get(updated.instance_id)

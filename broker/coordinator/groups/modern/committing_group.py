@@ -66,10 +66,11 @@ class CommittingGroup(GroupWithEpochs[E, T]):
     def retained_since_ms(self, commit_timestamp_ms: int) -> int:
         """Returns when the retention period of an offset begins.
 
-        That is the commit time, or the time when the group became empty, whichever is later.
+        That is the commit time, or the time when the group became empty, whichever is later. Classic groups use the
+        same rule.
 
-        Classic groups use the same rule. Kafka uses only the offset's age, so the offsets of an idle topic could expire
-        while the application is briefly stopped.
+        Kafka counts only from the commit time. In an idle topic, the last commit can be older than the retention
+        period. In Kafka, that offset can expire as soon as the application stops, however briefly.
         """
         return max(commit_timestamp_ms, self.recorded_ms) if self.is_empty else commit_timestamp_ms
 

@@ -1,8 +1,13 @@
 """The assignor `simple`: every partition gets a member, and every member a partition.
 
-The partitions of topics with the same subscribers are distributed together. With more members than partitions, each
-partition has the same number of members. The members' partition counts differ by at most one. Within these rules,
-members keep their current partitions. Counterpart: SimpleAssignor, whose choices depend on Java's hash tables.
+Topics with the same subscribers form one pool of partitions. Each pool is distributed by these rules:
+
+- If there are more members than partitions, members share partitions, and each partition gets the same number of
+  members.
+- The members' partition counts differ by at most one.
+- Members keep their current partitions where the other rules allow it.
+
+Counterpart: SimpleAssignor, whose choices depend on Java's hash tables.
 """
 
 from __future__ import annotations

@@ -93,10 +93,12 @@ class ShareRequests:
     async def _initialize(self, group_id: str) -> None:
         """Initializes the share state of partitions that have none. After a failure, the next heartbeat retries.
 
-        The group coordinator and the share coordinator write different logs, and a power failure may truncate either.
-        So existing share state is kept even if the group has no record of it. Conversely, the group may list share
-        state that was lost. So after a shard is loaded, this method also checks that the listed share state really
-        exists.
+        The group coordinator's log lists which partitions have share state, but the state itself is in the share
+        coordinator's log. A power failure may truncate either log, so the two can disagree:
+
+        - A partition has share state that the group does not list. This method keeps that state.
+        - The group lists a partition whose share state was lost. So after a shard is loaded, this method also checks
+          the listed partitions, and initializes those without state.
         """
         try:
             async with self._lock(group_id):

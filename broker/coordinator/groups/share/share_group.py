@@ -104,8 +104,8 @@ class ShareGroup(ModernGroup[ShareMember]):
         """Returns the group's tombstones. Raises ApiError if the group has members, or still has share state.
 
         The share state must be deleted first, or a new group with the same name would inherit it.
-        `ShareRequests.delete_group` deletes the share state, except while the group's shard is loading. In that case
-        the client gets the error from this method, and must retry.
+        `ShareRequests.delete_group` normally does that before this method runs, but it cannot while the group's shard
+        is loading. This method then raises COORDINATOR_LOAD_IN_PROGRESS, and the client must retry.
         """
         self.check_empty()
         if self.tracked.topic_ids:

@@ -111,8 +111,9 @@ class ShareGroups(ModernGroups[ShareGroup, DescribedGroup]):
     def initialize_added_partitions(self, delay_ms: int = 0) -> None:
         """Initializes share state for newly added partitions of the topics that share groups already read.
 
-        This includes groups without members. Kafka waits for a member's heartbeat instead. Until that heartbeat,
-        records in the new partitions do not count as lag. So an autoscaler would never start a worker to read them.
+        Records in a partition count as lag only once the partition has share state. Kafka initializes the state at a
+        member's next heartbeat. But an autoscaler may have stopped all members. Then no heartbeat comes and no lag
+        shows, so the autoscaler never starts a member. This method therefore includes groups without members.
         """
 
         def check(now_ms: int) -> CoordinatorResult[None]:

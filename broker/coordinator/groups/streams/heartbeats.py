@@ -260,8 +260,10 @@ def _reason(group: StreamsGroup, step: _MemberUpdate) -> str | None:
 def _may_have_missed(request: Request, step: _MemberUpdate, reported: Tasks | None) -> bool:
     """Whether a member may have missed the response with its tasks, in which case the tasks must be sent again.
 
-    Kafka sends an assignment only once, so a member that misses it keeps its old tasks. A correct task list in the
-    heartbeat does not prove that the response arrived. The member may still be starting a task from its old assignment.
+    Kafka sends an assignment only once, so a member that misses the response keeps its old tasks.
+
+    The response may have been missed even if the heartbeat lists exactly the assigned tasks. For example, the response
+    took away a task that the member is still starting, and therefore does not list yet.
     """
     _, before, member = step
     if reported is None or request.member_epoch > member.previous_epoch:

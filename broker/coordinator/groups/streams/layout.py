@@ -6,10 +6,12 @@
     changelog topic     It has a partition for each task of its subtopology.
 
 Whenever Apache Kafka can compute the partition counts, this module computes the same ones. That way, this broker and
-Kafka accept each other's internal topics. To choose the partition count for a join of repartition topics, Kafka
-considers all repartition topics with an explicit count, even topics that the join does not read. Kafka fails if these
-counts differ from each other or from the existing topics. In that case this module considers only the join's own
-topics, as the classic protocol does.
+Kafka accept each other's internal topics.
+
+This module also handles one case in which Kafka fails: a join that reads only repartition topics. Kafka takes the
+join's partition count from all repartition topics that have an explicit count, even from those that the join does not
+read. It fails if these counts differ from each other or from the existing topics. This module then tries again with
+only the join's own topics, as the classic protocol does.
 
 The functions have no side effects. Counterparts: InternalTopicManager, RepartitionTopics, CopartitionedTopicsEnforcer,
 ChangelogTopics.

@@ -228,10 +228,13 @@ def _share(assignment: Assignment, free: Mapping[Uuid, set[int]], partition_coun
 
 
 class RangeAssignor:
-    """Gives each member a range of every topic's partitions. Topics with equal partition counts get equal ranges.
+    """Gives each member a range of every topic's partitions.
 
-    So one member gets the same partition numbers of both topics, as a join by key requires. Static members come first,
-    in the order of their instance ids: they keep their places when other members come and go.
+    If two topics have the same partition count and the same subscribers, a member gets the same partition numbers in
+    both. A join by key requires that.
+
+    The ranges go to static members first, in the order of their instance ids. So static members keep their places in
+    the order when dynamic members come and go.
 
     Counterpart: org.apache.kafka.coordinator.group.assignor.RangeAssignor.
     """
