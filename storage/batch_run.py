@@ -1,12 +1,12 @@
 """The fast path for many small batches: checks and indexes consecutive batches in C, for recovery, followers and
 backups.
 
-A run consists of intact batches of the current format and of one leader epoch, whose offsets ascend. The run ends
-before the first batch that does not qualify, which the caller handles on its general path.
+One call handles a *run*: consecutive intact batches in the current format, with one leader epoch and ascending offsets.
+The run ends before the first batch that breaks one of these conditions. The caller handles that batch in Python.
 
-The C code does not check producer sequences or epochs. It only filters out batches that cannot affect the producer
-state. Of a producer's consecutive data batches, it keeps the first, which may begin a transaction, and the last five,
-which the state remembers.
+The C code does not check producer sequences or epochs. It only selects the batches that the caller must apply to the
+producer state. If a producer has many consecutive data batches, only the first and the last five are selected. The
+first may begin a transaction, and the producer state remembers the last five.
 """
 
 from __future__ import annotations

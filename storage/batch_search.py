@@ -99,12 +99,13 @@ def end_of_batches(file: File, position: int, end: int, next_offset: int) -> tup
 
 
 def end_of_first_record(file: File, position: int, end: int, offset: int, wait: bool) -> int | None:
-    """Returns the file position after the first batch that is sure to contain a record at or after `offset`.
+    """Finds the first batch that is sure to contain a record at or after `offset`, and returns the file position where
+    that batch ends. Returns None if there is no such batch between the file positions `position` and `end`.
 
-    The search covers the file positions from `position` to `end`, and returns None if it finds no such batch. It skips
-    transaction markers, but only within the first `_SEARCH_BYTES`. Beyond those bytes, a marker counts as a record.
-    Otherwise a long run of markers in a compacted log would make the search slow. If `wait` is False, raises
-    BlockingIOError instead of waiting for the disk.
+    Transaction markers normally do not count as records. But a compacted log can have a long run of markers, which
+    would be slow to skip. So after the first `_SEARCH_BYTES`, a marker counts as a record too.
+
+    If `wait` is False, raises BlockingIOError instead of waiting for the disk.
     """
     markers_end = position + _SEARCH_BYTES
     while end - position >= HEADER_BYTES:

@@ -854,8 +854,9 @@ class LogDirectories:
         Returns a job that writes the lowered values to the checkpoints. Run it before `log.truncate_to(offset)`.
         Returns None if the checkpointed values are already low enough.
 
-        All logs of a directory share its checkpoint files, so another log may cause a write before the truncation
-        happens. The values are lowered in memory right away, so even such a write cannot bring the old values back.
+        The values are also lowered in memory right away, because all logs of a directory share the checkpoint files.
+        Another log may have those files rewritten before this log is truncated, and that write must not bring the old
+        values back.
         """
         directory = self.of(log)
         point = log.truncation_point(offset)

@@ -1,15 +1,15 @@
 """The names of partition directories within a log directory, as Kafka gives them.
 
     <topic>-<partition>                         a log
-    <topic>-<partition>.<unique id>-delete      a log on its way out; the topic may be cut short to fit 255 bytes
-    <topic>-<partition>.<unique id>-stray       a log whose partition is not this broker's; set aside, and never
-                                                deleted by itself
-    <topic>-<partition>.<unique id>-stray-0     the same for Apache Kafka before 3.7, which takes it for a log of a
-                                                topic that nobody has, and does not start on the name above
-    <topic>-<partition>.<unique id>-future      a copy on its way to replace the log in another log directory (KIP-113)
+    <topic>-<partition>.<unique id>-delete      a deleted log that awaits removal; the topic's name may be shortened to
+                                                fit 255 bytes
+    <topic>-<partition>.<unique id>-stray       a log whose partition is not assigned to this broker; it is never
+                                                deleted automatically
+    <topic>-<partition>.<unique id>-stray-0     also a stray log. Apache Kafka before 3.7 fails to start on `-stray`,
+                                                but reads this name as partition 0 of an unknown topic
+    <topic>-<partition>.<unique id>-future      a copy that will replace the log in another log directory (KIP-113)
 
-Directories with other names are foreign, and left alone. Kafka's counterpart: LocalLog.parseTopicPartitionName and its
-neighbours.
+Directories with other names are left alone. Kafka's counterpart: LocalLog.parseTopicPartitionName and related methods.
 """
 
 from __future__ import annotations

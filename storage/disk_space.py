@@ -4,13 +4,14 @@ full.
 Deleting a topic or lowering its retention writes to the metadata log, and trimming a log writes a checkpoint. Two
 things keep space for these writes:
 
-- Appends are refused while less than the reserve is free. Internal topics may use half of the reserve, so that
-  consumers can commit and transactions can end.
-- The file `.reserve` holds another quarter of that size, for a disk that another program fills. It shrinks whenever a
-  small write finds no space (reserving_files.py), and grows back once there is space.
+- Appends are refused while the free space is below a limit, called the *reserved bytes*. Internal topics may continue
+  down to half of that limit, so that consumers can commit and transactions can end.
+- Refusing appends does not help if another program fills the disk. For that case, the placeholder file `.reserve`
+  occupies a quarter as much space as the reserved bytes. The file shrinks whenever a small write finds the disk full
+  (reserving_files.py), and grows back once there is space.
 
-Each append subtracts its size from `allowance`, and the free space is measured again only when the allowance is used
-up. Apache Kafka has no counterpart, and ignores the file.
+The free space is not measured for every append. A measurement grants an `allowance` of bytes, and the next one happens
+when appends have used that up. Apache Kafka has no counterpart, and ignores `.reserve`.
 """
 
 from __future__ import annotations

@@ -1,7 +1,10 @@
 """Times the syncs and blocking writes in a log directory, to tell a disk that hangs from one that is slow or busy.
 
-Each call is timed on its own thread, so neither a queue nor a job of many syncs looks like one long sync. Appends on
-the event loop are not timed: if one hangs, the node sends no heartbeats and is fenced.
+Each call is timed separately, by the thread that makes it. So the time that a job waits in a queue does not count, and
+a job with many syncs does not look like one long sync.
+
+Appends on the event loop need no timer. If such an append hangs, the node stops sending heartbeats, and the controller
+fences it.
 
 Apache Kafka has no counterpart.
 """

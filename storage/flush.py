@@ -2,14 +2,22 @@
 
 The thread that owns the log records each change in `UnsyncedChanges`, and creates a `FlushJob` from these changes. An
 executor runs the job once, and the owner then completes the flush: see Log.flush_begin. The job syncs everything that
-recovery relies on below the new recovery point, in a crash-safe order: leader epochs, removed names, the topic id,
-batches, the indexes of sealed segments, producer snapshots, new names. A failed sync is never retried, because the
-kernel may have dropped the unwritten pages and report success; the directory goes offline. After a recovery, the first
-job may also have to read the recovered data back (rewrite.py).
+recovery relies on below the new recovery point, in this crash-safe order:
 
-The job also writes the indexes of newly rolled segments, which would take too long on the event loop. Before the owner
-truncates or deletes such a segment, the owner excludes the segment from the job, so that the job cannot overwrite newer
-index files with stale ones.
+1. the leader epoch checkpoint
+2. the log's folder, if a truncation has removed files from it
+3. the file with the topic id
+4. the batches, and the indexes of rolled segments
+5. the producer snapshots
+6. the log's folder, if it has new files
+
+If a sync fails, the log directory goes offline. The sync is never retried, because the kernel may have dropped the
+unwritten pages, and would then report success. After a recovery, the first job may also have to read the recovered data
+back (rewrite.py).
+
+The job also writes the indexes of newly rolled segments, because that would take too long on the event loop. The owner
+may want to truncate or delete such a segment while the job runs. It then first excludes the segment from the job, so
+that the job cannot overwrite newer index files with stale ones.
 """
 
 from __future__ import annotations

@@ -259,8 +259,7 @@ def _pieces(source: File, base_offset: int, path: str) -> list[tuple[int, int, i
 def copy_range(files: Files, source: File, path: str, start: int, end: int, *, first: int = 0) -> None:
     """Copies the bytes from `start` to `end` of `source` into a new file, and syncs it.
 
-    The copying begins at the position `first` and continues to `end`. The bytes before `first` are copied last. `first`
-    has no effect on the content of the new file.
+    `first` only sets the order of the work: the bytes from the position `first` on are copied before the earlier ones.
     """
     target = files.open(path, exclusive=True)
     for position in sorted(range(start, end, COPIED_BYTES), key=lambda each: each + COPIED_BYTES <= first):

@@ -371,10 +371,12 @@ class LogLoader:
         """Returns the log end offset after a clean shutdown, or None if the log needs recovery.
 
         `found` is the offset at which the log's batches end now. The recovery point checkpoint says where they ended at
-        the shutdown. If the checkpoint is higher, the offsets in between are marked as missing.
+        the shutdown. A higher checkpoint means either that records were lost, or that the checkpoint is damaged, since
+        it has no checksum. The offsets in between are marked as missing only if one of these facts confirms the loss:
 
-        The checkpoint has no checksum, so a higher value is trusted only with further evidence: the shutdown wrote a
-        producer snapshot at the same offset, or the last segment's file is gone, or the log has no segment at all.
+        - There is a producer snapshot at the checkpointed offset. A clean shutdown writes one at the log's end.
+        - The last segment's file is gone.
+        - The log has no segment at all.
         """
         expected = self._recovery_point
         is_confirmed = expected in self._producer_state.snapshots.offsets or not segments
@@ -489,9 +491,11 @@ class LogLoader:
     def _sync_roll_at(self, recovery_point: int, segments: list[Segment]) -> None:
         """Syncs the log's folder if the previous process may have died between a segment roll and the next flush.
 
-        Two signs together show this: a segment begins at the recovery point, and the saved list of segments (the
-        manifest) does not yet show the previous segment as closed. The next manifest will show the previous segment as
-        closed. That is only correct once the new segment's file name is on disk.
+        The new segment's file name may then not be on disk yet. But the next saved list of segments (the manifest) will
+        show the previous segment as closed, which is only correct once that name is on disk.
+
+        This case is recognized by two signs together: a segment begins at the recovery point, and the current manifest
+        does not show the previous segment as closed.
         """
         rolled = {each.base_offset for each, following in pairwise(segments) if following.base_offset == recovery_point}
         if self._is_partition and rolled - dict(self._manifest.sizes).keys():

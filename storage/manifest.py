@@ -1,12 +1,15 @@
 """The manifest of a log directory: a checksummed file that lists each log's start offset, segments and segment sizes.
 
-Kafka's files do not show that a segment was deleted together with its indexes, or that a digit of a checkpoint has
-changed. A leader with such damage would make its followers delete their copies.
+The manifest reveals damage that Kafka's own files do not show: a segment that was deleted together with its indexes, or
+a changed digit in a checkpoint. Unnoticed, such damage on a leader would make the followers delete their copies.
 
-The manifest is written with the checkpoints. It lists only synced segments, and a deleted segment's `.deleted` file is
-kept until a manifest without that segment is on disk. So a listed segment that has neither a `.log` nor a `.deleted`
-file is lost, and one that is smaller than listed has lost its end. Apache Kafka and older releases do not update the
-manifest, so a manifest is trusted only if the broker has not registered again since writing it.
+The manifest is written with the checkpoints, and lists only synced segments. When the node itself deletes a segment, it
+keeps the `.deleted` file until a manifest without that segment is on disk. So if a listed segment has neither a `.log`
+nor a `.deleted` file, it is lost. If it is smaller than listed, it has lost its end.
+
+Apache Kafka and older releases do not update the manifest, so it is outdated after they have run on the directory.
+Every run registers the broker with a new broker epoch. So the manifest stores the broker epoch, and is trusted only if
+that is the epoch of the last run.
 """
 
 from __future__ import annotations

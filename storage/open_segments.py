@@ -1,14 +1,16 @@
 """Limits the file descriptors that a node's segments hold.
 
-Descriptors are scarce when one process serves thousands of logs, and clients need some too. Sealed segments open their
-files on a read, and the least recently used files are closed. An open offset index file counts against the same limit.
-Opening again costs a few small reads, however large the segment is. Active segments keep their files open while there
-are enough descriptors for all of them. Otherwise the files that were opened first are closed, and reopened at the next
-append.
+Descriptors are scarce when one process serves thousands of logs, and client connections need some too. There are two
+limits:
 
-All logs of a node share one `OpenSegments`, which several threads use without a lock: every step is one dictionary
-operation, and a reader that holds the file of a released segment keeps it open (files.py). At worst, a race releases a
-segment early or late.
+- A rolled segment opens its file when it is read. At the limit, the least recently used file is closed. Open offset
+  index files count against this limit too. Reopening a segment costs a few small reads, however large the segment is.
+- An active segment normally keeps its file open. At the limit, the file that was opened first is closed, and the next
+  append reopens it.
+
+All logs of a node share one `OpenSegments`. Several threads use it without a lock, because every step is one dictionary
+operation. At worst, a race closes a file early or late. That cannot break a read in progress: closing only drops the
+segment's reference to the file, and the descriptor stays open as long as a reader has a reference too (files.py).
 """
 
 from __future__ import annotations

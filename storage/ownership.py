@@ -3,8 +3,9 @@
 People run `restore`, `format`, `fsck` and even `serve` with sudo, and without this module the service's user could not
 open the files afterwards. Each file gets its owner as it is created, so an interrupted command leaves usable files too.
 
-The folder's owner could use symbolic links to trick root into giving away other files. So the owner of an existing file
-is never changed, and a new file's owner is read from the descriptor of the folder in which it is really created.
+Changing owners as root is risky. The folder's owner could plant a symbolic link to someone else's file or folder, and
+so trick root into giving it away. Two rules prevent that. Only a newly created file gets an owner, never an existing
+one. And the parent folder is opened once, so the file is created in the same folder whose owner it gets.
 """
 
 from __future__ import annotations

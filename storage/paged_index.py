@@ -5,16 +5,18 @@
     in memory                           [======================================)
 
 Only the last entries, the tail, are in memory. Appends and readers near the end of the log need nothing else. Any other
-search finds one page of the file by binary search, and remembers that page for the next search. The owner of an active
-segment moves entries from the tail to the file as they accumulate (`spill`). Like an append, that only writes to the
-page cache, and nothing relies on it after a crash, because recovery rebuilds the indexes of every segment with unsynced
-batches.
+search finds one page of the file by binary search, and remembers that page for the next search.
 
-The files have no checksum. A search skips a page that is unreadable or out of order. That is correct, because any
-subset of the entries is an index too. The search also sets `is_damaged`, so that the log asks for a repair.
+As the active segment's tail grows, the thread that owns the log moves entries to the file (`spill`). Like an append,
+this only writes to the page cache. A crash may lose these entries, but recovery rebuilds the indexes of every segment
+with unsynced batches anyway.
+
+The files have no checksum. A search skips a page that is unreadable or out of order. The result is still correct,
+because the reader then just scans the batches from an earlier entry. The search also sets `is_damaged`, so that the log
+asks for a repair.
 
 Searches may run on any thread. A truncation makes a new index. Kafka's counterpart: AbstractIndex, which maps the file
-into memory; here a page fault would block the event loop.
+into memory. This module does not, because a page fault would block the event loop.
 """
 
 from __future__ import annotations

@@ -1,12 +1,19 @@
 """Log retention: selects the segments to delete. They are a prefix of the log, entirely below the high watermark.
 
-Three rules apply in order. First, segments below the log start offset are deleted under any policy. With the policy
-`delete`, segments beyond retention.bytes follow, and then those older than retention.ms. A segment's age comes from its
-largest timestamp or, if it has none, from the file's modification time. So a record with a future timestamp prevents
-the expiry of its segment and of all later ones (KAFKA-18929). A non-empty active segment can be deleted too, and the
-log then rolls first. The first rule deletes the active segment only on a full disk. A tiered log applies
-local.retention.bytes and local.retention.ms instead, and only to segments that are in remote storage. Kafka's
-counterpart: UnifiedLog.deleteOldSegments.
+Three rules apply in order:
+
+1. Segments below the log start offset are deleted, under any cleanup policy.
+2. With the policy `delete`, the oldest segments are deleted as long as at least retention.bytes remain.
+3. With the policy `delete`, segments older than retention.ms are deleted.
+
+A segment's age comes from its largest timestamp or, if it has none, from the file's modification time. So a record with
+a future timestamp keeps its segment and all later ones from expiring (KAFKA-18929).
+
+Rules 2 and 3 can also delete a non-empty active segment, and the log then rolls first. Rule 1 does that only on a full
+disk.
+
+In a tiered log, rules 2 and 3 use local.retention.bytes and local.retention.ms, and delete only segments that are in
+remote storage. Kafka's counterpart: UnifiedLog.deleteOldSegments.
 """
 
 from __future__ import annotations
@@ -71,9 +78,9 @@ def count_deletable(
 def expiry_period(segment: Segment, config: LogConfig) -> int:
     """Returns the number of the time period in which a segment expires. Each period is a tenth of retention.ms long.
 
-    Compaction merges only segments of the same period. The reason is that a merged segment expires only when its newest
-    record does, so merging delays the expiry of its older records. Kafka has no such rule, and keeps merging newer
-    segments into the oldest one. In Kafka, the old keys of a small `compact,delete` topic never expire.
+    A segment expires only when its newest record does, so merging segments delays the expiry of their older records. To
+    limit that delay, compaction merges only segments of the same period. Kafka has no such rule, and keeps merging
+    newer segments into the oldest one. So in Kafka, the old keys of a small `compact,delete` topic never expire.
     """
     if not config.deletes_old_segments or config.retention_ms < 0:
         return 0

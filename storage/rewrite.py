@@ -5,24 +5,25 @@ new process, and every later sync succeeds without writing them. They are gone a
 killed between a failed sync and recording that failure, so only a clean shutdown rules out a failed sync. After any
 other stop, the data beyond the recovery point goes through these steps:
 
-1. It is written again in place. That is cheap, needs no space, and is enough on XFS and Btrfs.
-2. It is synced, and read back past the page cache. ext4 may still count the blocks as unwritten, and return zeros.
-3. After a mismatch, the file is copied. The copy is synced and read back, and only then takes the file's name.
+1. The data is written again in place. That is cheap, needs no space, and is enough on XFS and Btrfs.
+2. The data is synced, and read back from the disk, bypassing the page cache. This check is for ext4, which may still
+   count the blocks as unwritten, and then returns zeros.
+3. If the check fails, the file is copied. The copy is synced and read back too, and only then replaces the file.
 
-Linux also keeps the error of a failed background write for the file's next sync, even in another process. One outage
-leaves such errors in many files, so a start after a failure collects them before step 1 (`clear_old_errors`). Any later
-error is a new one.
+When a background write fails, Linux reports the error at the file's next sync, even to another process. One outage
+leaves such old errors in many files, and they would look like new failures in step 2. So after a disk failure, a
+starting node first syncs each file to clear its old error (`clear_old_errors`).
 
-A full copy-on-write disk can refuse step 1, and Btrfs may answer step 2 from the page cache. Such data counts as
-unsynced until a flush has written it.
+On a full copy-on-write file system, step 1 can fail for lack of space. Step 2 may not notice, because Btrfs can answer
+the read from the page cache. So after such a failure, the data counts as unsynced until a flush has written it.
 
 Dropping the cached pages, truncating, or writing with O_DIRECT would also work on ext4. But the cache may hold the only
 copy of acknowledged records, and each of these methods discards that copy before the data is on disk.
 
-Step 2 waits for the disk. So after an ordinary kill, a starting node reads back only as much as its `CheckBudget`
-allows. The rest is left to each log's first flush, which moves the recovery point. A file that is in use cannot be
-replaced, so a mismatch during that flush takes the directory offline, like a failed sync. The next start then has no
-limit, and checks everything.
+Step 2 waits for the disk, which delays the start. So if no disk failure is known, a starting node reads back only as
+much as its `CheckBudget` allows. For the remaining logs, the first flush does step 2 before it moves the recovery
+point. Step 3 is impossible by then, because the file is in use. If the check fails, the log directory goes offline
+instead, as after a failed sync. The next start then has an unlimited budget, and checks everything.
 """
 
 from __future__ import annotations

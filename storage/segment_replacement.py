@@ -4,10 +4,12 @@
     2  old ones  -> *.deleted   The log reads the new segment from its *.swap.
     3  *.swap    -> final
 
-After each step the log's folder is synced. Only the thread that owns the log renames files. That thread may delete or
-truncate the log between two steps, so a delayed rename on another thread could hit different files with the same names.
-Blocking calls are left to an executor. Readers on other threads may still hold the old segments: they keep open files,
-and retry if a name is gone (readable_log.py).
+After each step, an executor syncs the log's folder. The renames themselves run on the thread that owns the log, because
+that thread may delete or truncate the log between two steps. A rename that was still waiting on another thread could
+then hit a new file with the same name.
+
+Readers on other threads may still use the old segments. Files that they have already opened stay readable. If a file
+can no longer be opened, the reader retries with the new segment (readable_log.py).
 
 Kafka's counterpart: LocalLog.replaceSegments.
 """

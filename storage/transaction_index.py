@@ -4,8 +4,8 @@
 
 Entries have 34 bytes, are big-endian, and are sorted by last offset, which is the offset of the abort marker. An entry
 is stored with the marker's segment, even if its transaction began in an earlier segment. `last stable offset` is the
-log's last stable offset just after the marker. So a search for the aborted transactions below some offset can stop at
-the first entry whose last stable offset is at least that high.
+log's last stable offset just after the marker. If it is 100, for example, all transactions that began below offset 100
+had ended by then. So a search for the aborted transactions below offset 100 can stop at this entry.
 
 The file exists only if the segment has an aborted transaction. Each entry is written when its transaction is aborted.
 Kafka's counterpart: TransactionIndex, AbortedTxn; KIP-98.
@@ -35,12 +35,12 @@ class AbortedTransaction(NamedTuple):
 
     @property
     def decided_up_to(self) -> int:
-        """An offset below which no transaction was still open after this transaction was aborted. So all later entries
-        of the transaction index have their first offset at or above this offset.
+        """The offset below which all transactions had ended once this transaction was aborted. No later entry of the
+        transaction index can begin below this offset.
 
-        Normally this is the entry's last stable offset. The value is capped at the offset after the marker, because an
-        Apache Kafka follower can store a last stable offset that is too high. That happens when the follower appends
-        several transactions of one producer at once.
+        Normally this is the entry's last stable offset. But an Apache Kafka follower can store a last stable offset
+        that is too high, when it appends several transactions of one producer at once. So the value is capped at the
+        offset after the abort marker.
         """
         return min(self.last_stable_offset, self.last_offset + 1)
 

@@ -1,11 +1,14 @@
 """Encodes and checks a backup's data objects: the files in the object store that hold the record batches of many
-partitions. A *range* is a run of consecutive batches of one partition.
+partitions. A *range* is a run of consecutive batches of one partition. An object has these parts, in order:
 
-    header (encoding.py)  ranges  (size: uint32, CRC-32C: uint32) for each range  count: uint32  CRC-32C: uint32
+    header     see encoding.py
+    ranges     the batches themselves
+    table      size: uint32 and CRC-32C: uint32 for each range
+    count      uint32, the number of ranges
+    CRC-32C    uint32, of the header, the table and the count
 
-The last checksum covers the header, the table and the count. So each byte is checksummed once, and an object can be
-checked without the backup points that refer to it. A restore reads only the ranges, because the backup points store
-each range's position and checksum.
+Each byte is checksummed only once. With the table, an object can be checked without the backup points that refer to it.
+A restore does not need the table, because the backup points also store each range's position and checksum.
 """
 
 from __future__ import annotations

@@ -1,9 +1,13 @@
 """An object store that encrypts and authenticates the objects of a backup. envelope.py has their layout.
 
-Each write has a random salt, and so a key of its own: HKDF-SHA256 of the secret, with the header as its salt and the
-object's name in its info. So an object cannot be read under another name, and a repeated write reuses no nonce. Each
-chunk is encrypted with AES-256-GCM. Its nonce is its number in 11 bytes, and one byte that is 1 for the last chunk. So
-chunks cannot be moved or cut off. Salts come from the operating system even in a simulation.
+An object is split into chunks, which are encrypted with AES-256-GCM. Each write of an object derives a new encryption
+key from the backup's secret, with HKDF-SHA256.
+
+- HKDF's salt is the object's header, which contains random bytes from the operating system (even in a simulation). So
+  writing an object again never reuses a nonce with the same key.
+- HKDF's info contains the object's name. So an object cannot be decrypted under another name.
+- A chunk's nonce is the chunk's number (11 bytes), followed by one byte that is 1 only for the last chunk. So
+  decryption fails if chunks are reordered, or if the object's end is cut off.
 """
 
 from __future__ import annotations

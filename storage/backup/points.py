@@ -160,9 +160,9 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     """The time of the full backup point on which this point builds (`base`). The value is 0 in a full point, and in
     points from older releases.
 
-    A reader compares this value with the time stored in the full point. If they differ, the two points come from
-    different stores. No other field would reveal the mix-up, because a backup keeps its point numbers, generation and
-    secret when it moves to another store.
+    A backup can move to another store, and keeps its point numbers, generation and secret there. So two stores can hold
+    different points with the same number, and someone may mix their files. Only this field reveals such a mix-up: the
+    value then differs from the time that the full point itself stores.
     """
     oldest: int = FIRST_NUMBER
     """The number of the oldest backup point that can be restored, which is always a full point.
@@ -185,21 +185,23 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     Expiry never deletes the first point of the latest generation.
     """
     last_divergence: int = 0
-    """The number of the latest backup point at which the backup's history broke off and continued from another state; 0
-    if that never happened.
+    """The number of the latest backup point that does not continue the history of the point before it, or 0 if there is
+    none.
 
-    For example, if point 5 is restored while the backup ends at point 9, then point 10 does not follow from point 9.
-    The same happens when a cluster takes its backup back from another cluster.
+    For example, a backup ends at point 9, and someone restores point 5. The restore writes point 10, which continues
+    point 5 and lacks the changes of points 6 to 9. The value is then 10. The value is also set when a cluster takes its
+    backup back from another cluster.
     """
     metadata_key: str
     metadata_digest: bytes = b""
     """A digest of the metadata, which lets the writer skip uploading equivalent metadata. Readers ignore it."""
     metadata_offset: int = -1
-    """The offset of the last metadata record that the writing broker had applied. `metadata_epoch` and
-    `metadata_timestamp_ms` describe the same record.
+    """The offset of the last metadata record that the broker had applied when it wrote this backup point.
+    `metadata_epoch` and `metadata_timestamp_ms` describe the same record.
 
-    A cluster may continue the backup only if its metadata log has the same record at this offset. A different record
-    shows that the cluster is a copy that has diverged. A restore writes the timestamp -1, which matches any log.
+    Someone may start a second cluster from a copy of the nodes' directories, and the two metadata logs then diverge.
+    Only one of the clusters may continue the backup: the one whose metadata log has this record at this offset. A
+    restore sets `metadata_timestamp_ms` to -1, which turns the check off.
     """
     metadata_epoch: int = -1
     metadata_timestamp_ms: int = -1
@@ -224,8 +226,8 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     It may be this point's own number, and is 0 if there is no such point.
     """
     deleted_through: int = -1
-    """The number of the backup's newest data object that may still contain deleted records. An object's number is the
-    backup point number in its key, and only objects that are still in use count.
+    """Says which of the backup's data objects may still contain records that the cluster has deleted: those whose key
+    has a number up to this value. Objects that are no longer in use do not count.
 
     The value is 0 if no object contains deleted records, and -1 if unknown. Only the backup's writer uses this field.
     """

@@ -1,13 +1,16 @@
 """Corrects the times of backup points that were written while a clock was wrong, so that the times are in order.
 
-Each point has the time of its writer's clock. If that time is earlier than the previous point's, one of the two is
-wrong, and all later headers list a `ClockStep`. At first the current clock is assumed to be right, and the earlier
-points to have been written while it was ahead. If the clock later jumps forward past those points, it is assumed to
-have been behind instead. If it then jumps back again by about the same amount, it is assumed to have been ahead twice.
-That happens when a broker with a wrong clock occasionally becomes the writer.
+Each point gets its time from the clock of the broker that writes it. Suppose that point 7 says 15:00, and point 8 says
+10:00. One of the two times is wrong. All headers from point 8 on list this backward jump as a `ClockStep`. Which time
+counts as wrong depends on what the clock does next:
 
-In all cases, a point with a wrong time gets the time of the next correct point. So a restore to a given time never
-includes later records, and no point expires early.
+- If the clock runs on normally, point 8 counts as right. Point 7 was written while the clock was ahead.
+- If the clock jumps forward past 15:00, point 7 counts as right. Point 8 was written while the clock was behind.
+- If the clock jumps forward and later back again by about five hours, point 8 counts as right after all. The clock was
+  ahead twice. That happens when a broker with a wrong clock occasionally becomes the writer.
+
+A point with a wrong time gets the time of the next correct point, so it never seems older than it really is. A restore
+to a given time therefore never includes later records, and no point expires early.
 """
 
 from __future__ import annotations

@@ -59,9 +59,9 @@ def read_chunks(
     """Yields a segment in chunks from `position` on, where a batch must start. Raises CorruptLogError if the segment
     ends within a batch.
 
-    A batch that does not fit in `buffer` is read into newly allocated memory. A batch larger than `batch_bytes_max` is
-    loaded only after its checksum has been verified. Such a batch is not simply rejected, because the limit may have
-    been higher when the batch was written.
+    A batch that does not fit in `buffer` is read into newly allocated memory. If the batch claims to be larger than
+    `batch_bytes_max`, its length may be damaged. But the batch may also be intact, and date from a time when the limit
+    was higher. So its checksum is verified before the memory is allocated.
     """
     while position < end:
         room = buffer

@@ -198,12 +198,12 @@ def group_segments(
 ) -> list[list[SourceSegment]]:
     """Groups adjacent segments to be merged, so that a shrinking log does not end up as a thousand small files.
 
-    A group must fit into one segment even if compaction removes nothing. This applies to its bytes, index entries and
-    relative offsets.
+    A group must fit into one segment even if compaction removes nothing. So the group must stay within a segment's
+    limits on bytes, index entries and relative offsets.
 
-    `lost_ends` are the end offsets of segments that stand in for lost files (`storage/damage/lost_ends.py`). These
-    segments are never merged, so that an operator can put the lost files back without overwriting or overlapping other
-    records. Kafka's counterpart: Cleaner.groupSegmentsBySize.
+    If a log has lost segment files, a placeholder segment may have taken their offsets (`storage/damage/lost_ends.py`).
+    `lost_ends` has the end offset of each placeholder. A placeholder is never merged, so that an operator can put the
+    lost files back without overwriting or overlapping other records. Kafka's counterpart: Cleaner.groupSegmentsBySize.
     """
     groups: list[list[SourceSegment]] = []
     size = offset_entries = time_entries = 0

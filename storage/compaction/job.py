@@ -68,9 +68,11 @@ class CompactionJob(msgspec.Struct, frozen=True, kw_only=True):
     them.
     """
     keeps_last_record: bool = False
-    """Whether to keep the record just before `end_offset` even if it is an expired tombstone. This is set if that
-    record is the last in the log, for the sake of consumers. Many applications read until they reach the log's last
-    offset, and some clients advance their position only when they receive a record.
+    """Whether to keep the record just before `end_offset`, even if it is an expired tombstone.
+
+    This is set if that record is the last one in the log. Many applications read until their position reaches the end
+    of the log, and some clients advance their position only when they receive a record. Without the last record, such
+    an application would never finish.
     """
 
 

@@ -163,13 +163,12 @@ class KeyMap:
     def filter_batches(
         self, chunk: memoryview, position: int, rules: FilterRules, last_offsets: Buffer, target: CleanedSegment
     ) -> tuple[int, int, int, int]:
-        """Filters many batches at once. This fast path exists only in `CompiledKeyMap`; the Python version copies
-        nothing.
+        """Filters the batches in `chunk` from `position` on, and copies the retained records to `target`. This fast
+        path exists only in `CompiledKeyMap`; the Python version copies nothing.
 
-        The fast path starts at `position`, and copies the retained records to `target`. It stops at the first batch
-        that it cannot handle. Some batches must be kept even if they lose all their records. `last_offsets` has the
-        last offset of each such batch, as a sorted int64 array. The fast path also stops at such a batch if the batch
-        would become empty.
+        The fast path stops at the first batch that it cannot handle. One example is a batch that loses all its records,
+        but must stay in the log as an empty batch. `last_offsets` identifies the batches that must stay: it is a sorted
+        int64 array of their last offsets.
 
         Returns the position at which it stopped, and the numbers of records read, kept, and without a key.
         """

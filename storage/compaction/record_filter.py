@@ -1,14 +1,17 @@
 """Decides which records of a batch survive compaction.
 
-A record is kept if the key map has no later offset for its key, or if the map became full before it reached the record.
-A tombstone is removed once its batch's delete horizon has passed. The first pass that sees a tombstone writes the
-horizon into the batch header (KIP-534). The delay gives consumers time to read the tombstone. The same applies to the
-marker of a transaction with no remaining batches. Records of aborted transactions are removed immediately. Control
-batches are never compared by key.
+- A record is removed if the key map has a later offset for the record's key. If the map filled up before it reached the
+  record, the record is kept.
+- A tombstone stays for a while, so that consumers have time to read it. The first pass that sees the tombstone writes a
+  deadline, the delete horizon, into the batch header (KIP-534). A pass after that deadline removes the tombstone.
+- A transaction marker is never compared by key. Once its transaction has no batches left, it expires like a tombstone.
+- Records of aborted transactions are removed immediately.
 
-Three kinds of batches are kept even if they lose all their records: a batch with the last sequence or epoch of a known
-producer; the last batch of the pass, which preserves the log's offsets; and a batch that stands in for lost segments
-(`storage/damage/lost_ends.py`).
+A batch that loses all its records is removed, except in three cases:
+
+- It has the last sequence or epoch of a known producer.
+- It is the last batch of the pass, which preserves the log's offsets.
+- It is the placeholder for lost segments (`storage/damage/lost_ends.py`).
 
 An unchanged batch is copied as is; a rewritten one equals the output of Kafka's cleaner byte for byte. Old-format
 batches are always converted, as in Kafka 4. Kafka's counterpart: the RecordFilter of Cleaner.cleanInto, and

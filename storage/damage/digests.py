@@ -1,11 +1,14 @@
 """Computes digests of a log's batches, with which replicas compare their logs.
 
-There is one digest for each range of offsets. The ranges do not depend on segment boundaries.
+The log's offsets are divided into ranges, regardless of segment boundaries, and each range has one digest. A batch
+belongs to the range that contains its last offset. Each batch is hashed from its last offset and its checksum, and a
+range's digest is the sum of these hashes. Leader epochs are left out, since no checksum covers them.
 
-A batch belongs to the range that has its last offset. A range's digest is the sum of a hash of each batch's last offset
-and checksum, so the digests of adjacent ranges add up to that of their union. Ranges are aligned to a power of two, so
-replicas that have chosen different widths still share boundaries. Leader epochs are left out, since no checksum covers
-them. `protocol/native/verify.c` computes the same sums.
+Two replicas may choose ranges of different widths, and can still compare their digests. Each width is a power of two,
+and ranges begin at multiples of their width, so a wide range consists of whole narrow ranges. Adding up the digests of
+those narrow ranges gives the digest of the wide one.
+
+`protocol/native/verify.c` computes the same sums.
 """
 
 from __future__ import annotations

@@ -1,13 +1,14 @@
 """Moves stale segment files out of a log's folder. Such files are left over if the folder was copied more than once.
 
-A second `rsync` without `--delete` keeps the files that retention or compaction has removed since the first `rsync`.
-These files would bring deleted records back, or overlap the segment that replaced them. A segment is such a leftover
-only if
+Suppose that an operator copies a log with `rsync`. Retention or compaction then removes some segments, and the operator
+runs `rsync` again without `--delete`. The copy still has the removed segments. They would bring deleted records back,
+or overlap the segment that replaced them. A segment counts as such a leftover in only two cases:
 
-- the manifest of a clean shutdown omits it, and the folder has the whole log that this manifest describes; or
-- the segment before it covers its offsets.
+- The list of segments that was saved at a clean shutdown (the manifest) omits the segment, and all listed segments are
+  in the folder and complete.
+- The previous segment covers the segment's offsets.
 
-Leftovers are never deleted. They become plain files in the log directory, which Apache Kafka ignores.
+Leftovers are never deleted. They are moved up into the log directory, where Apache Kafka ignores plain files.
 """
 
 from __future__ import annotations

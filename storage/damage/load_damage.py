@@ -122,12 +122,12 @@ class DamageSearch:
     def find_holes(self, segment: Segment, end_offset: int | None, synced_end: int, *, is_short: bool = False) -> None:
         """Scans the segment for damage, and stores the damaged ranges in `segment.holes`.
 
-        Only damage that begins below `synced_end` is stored. Later damage may be a write that a crash interrupted.
-        Recovery truncates such a write.
+        Only damage that begins below the offset `synced_end` is stored. Damage at later offsets may just be a write
+        that a crash interrupted, which recovery truncates.
 
-        `end_offset` is the offset at which the segment should end. It is None if the end is unknown because the segment
-        may have had unsynced records. If `is_short` is set, offsets that are missing at the segment's end count as
-        lost, not as removed by compaction.
+        `end_offset` is the offset at which the segment should end. Pass None if the segment may have had unsynced
+        records, because its end is then unknown. A segment may end before `end_offset` simply because compaction has
+        removed its last records. Set `is_short` if those records are known to be lost instead.
         """
         if self._manifest is None:
             return

@@ -1,19 +1,19 @@
 """Lets the only replica of a partition continue without its first or last segments.
 
-People delete old segments to free space, and a copy of a running node lacks the newest ones. No other replica can fill
-in the missing offsets, and waiting for a repair would block all new consumers, or all producers. So the log accepts the
-loss of these offsets:
+Two things cause such a loss. People delete the oldest segments to free space, or they copy a running node and miss the
+newest ones. With a single replica, no repair can bring these offsets back. Waiting for one would block all new
+consumers (if the first segments are lost) or all producers (if the last ones are). So the log accepts the loss:
 
     first segments    the log starts after them, as if retention had deleted them
     last segments     an empty batch takes their offsets, so that none is assigned twice
 
 The empty batch is in a file with the same name as the lost segment, and later records go to a new segment. So if an
-operator puts the lost file back, only the empty batch is overwritten. The exception is a segment that compaction has
-merged with others.
+operator puts the lost file back, only the empty batch is overwritten. This does not hold if compaction has merged the
+segment with others.
 
-This applies only to files that are missing or truncated. Damaged or unreadable bytes might still be recovered, so reads
-keep stopping at them. `broker/repair/single_replicas.py` decides which logs may accept a loss. Everything here blocks
-on the disk.
+A loss is accepted only for files that are missing or truncated. Damaged or unreadable bytes might still be recovered,
+so reads keep stopping at them. `broker/repair/single_replicas.py` decides which logs may accept a loss. Everything here
+blocks on the disk.
 """
 
 from __future__ import annotations
@@ -61,9 +61,11 @@ def find_lost_end(log: Log, high_watermark: int) -> range:
     """Returns the offsets that are missing because the log's last segment files were lost, or an empty range. Call this
     right after loading the log.
 
-    The range begins after the surviving batches. It ends at the highest offset that any file mentions, including the
-    checkpointed `high_watermark`. But the high watermark alone never counts as proof of lost files, because an ordinary
-    power failure can also leave the high watermark beyond the log's end.
+    The range begins after the surviving batches. It ends at the highest offset that the log is known to have reached,
+    according to its other files or to the checkpointed `high_watermark`.
+
+    A high watermark beyond the log's end does not prove that files were lost, because an ordinary power failure can
+    cause that too. Without other evidence, the range is empty.
     """
     start_offset = log.log_end_offset
     holes = [(each, hole) for each in log.segments for hole in each.holes]

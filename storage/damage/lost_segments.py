@@ -3,10 +3,12 @@
 The lost offsets would look like a gap that compaction has left, so consumers would skip them. A leader that has lost
 its first or last segment would even make its followers delete their copies.
 
-A time index with entries proves that its segment had records, because a node writes the entries after the batches are
-on disk, and deletes the index before the batches. If the index is gone too, only the saved list of segments (the
-manifest) or a running node knows of the segment. `mark_lost` then writes a new time index, so that later starts and
-`fsck` see the loss.
+The loss is detected in two ways:
+
+- The segment's time index still has entries. A node writes the entries only after the batches are on disk, and deletes
+  the index before the batches. So these entries prove that the segment had records.
+- If the time index is gone too, the running node or the saved list of segments (the manifest) may still know the
+  segment. `mark_lost` then writes a new time index, so that later starts and `fsck` detect the loss in the first way.
 """
 
 from __future__ import annotations
@@ -129,10 +131,12 @@ def find_outdated_segments(files: ReadableFiles, directory: str, names: Sequence
     """Detects records that were lost because a compacted log was copied while the node ran. Returns the base offset of
     the segment before each such loss. Only the segments from `from_offset` on are checked.
 
-    Suppose that `cp` has copied segment A, and compaction then merges A and B into a new A. `cp` never sees B, and the
-    gap in the copied log looks like ordinary compaction. But `cp` copies A's time index after the merge. That index is
-    then missing or does not match the old A, which reveals the loss. The manifest would reveal the loss only below the
-    recovery point.
+    Suppose that `cp` has copied the `.log` file of segment A. Compaction then merges A and the next segment, B, into a
+    new A. The copy ends up with the old A and without B, and the gap looks like ordinary compaction.
+
+    A's time index reveals the loss, because `cp` reaches that file only after the merge. The copied index is either
+    missing, or does not match the old A. The saved list of segments (the manifest) would reveal the loss too, but only
+    below the recovery point.
     """
     present = set(names)
     ends = dict(pairwise(base_offsets_of(names)))

@@ -4,14 +4,16 @@ blocks on the disk.
 The other replica is the *source*. Each replica compacts on its own schedule, so copying only the hole's offsets could
 bring a deleted key back, in two ways:
 
-- The source still has an old value at the hole's offsets, and this log has already removed the later tombstone for it.
-  So the merge also adds the source's batches after the hole, which include that tombstone.
-- The hole had a tombstone or a transaction marker that the source has already removed, and this log still has the
-  earlier records to which it applied. So the merge removes the earlier batches that the source no longer has.
+1. The hole had a value. A later tombstone deleted its key, and this log has already removed that tombstone. The source
+   still has both, and copying only the value would bring the key back. So the merge also adds the source's batches
+   after the hole, which include the tombstone.
+2. The hole had a tombstone or a transaction marker, and this log still has the earlier records to which it applied. The
+   source has already compacted all of these away. Filling the hole then cannot bring the tombstone or marker back, and
+   the earlier records would stay in effect. So the merge also removes the earlier batches that the source no longer
+   has.
 
-Only the second rule removes intact batches. That rule is risky, because a source that has lost those batches looks like
-one that has compacted them. So the rule applies only to the *dependent* offsets, which `find_dependent_offsets`
-returns.
+The second rule is risky, because it removes intact batches: the source may have lost those batches instead of
+compacting them away. So that rule applies only to the offsets that `find_dependent_offsets` returns.
 """
 
 from __future__ import annotations

@@ -1,12 +1,16 @@
-"""Describes the last batches of a recovered log, if their offsets or leader epochs may be damaged.
+"""Describes the *unconfirmed tail* of a log: its last batches after crash recovery, if their offsets or leader epochs
+may be damaged.
 
-No checksum covers those two fields. Within a log, the next batch reveals a wrong value, but the last batch has no next
-one. The last batch may follow an offset gap, or begin a new epoch. The cause may be compaction or an election, but also
-a flipped bit. Such a batch is the *unconfirmed tail*. If two unsynced batches have epochs that are out of order, either
-may be wrong, and the tail reaches from them to the end of the log.
+No checksum covers those two fields. A wrong value is normally revealed by the next batch, but the last batch has no
+next one. So a log has an unconfirmed tail in these cases:
 
-Recovery keeps the tail, because it may be the only copy of these records. A follower replaces its tail unless the tail
-matches the leader's log.
+- The last batch follows an offset gap, or begins a new epoch. Compaction or an election can cause that, but so can a
+  flipped bit. The tail is that batch.
+- Two unsynced batches have epochs that are out of order, and either epoch may be the wrong one. The tail reaches from
+  these batches to the end of the log.
+
+Recovery keeps the tail, because it may be the only copy of these records. A follower compares its tail with the
+leader's log, and replaces the tail if they differ.
 """
 
 from __future__ import annotations

@@ -1,8 +1,10 @@
 """Selects the segments to delete from tiered storage. The functions here do no I/O.
 
-Retention only moves the log start offset; segments are then deleted because they lie below that offset. So no reader is
-ever promised an offset whose segment is gone. Counterpart: RemoteLogManager.RLMExpirationTask, which counts overlapping
-segments twice, and leaves failed copies until retention reaches them.
+Retention works in two steps. It first advances the log start offset, and then deletes the segments below that offset.
+So the log never offers a reader an offset whose segment is already gone.
+
+Kafka's counterpart is RemoteLogManager.RLMExpirationTask. Unlike this module, Kafka counts the size of overlapping
+segments twice, and keeps failed uploads until retention reaches them.
 """
 
 from __future__ import annotations

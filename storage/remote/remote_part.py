@@ -1,9 +1,13 @@
 """Works out which part of a tiered log can be read from remote storage, without doing I/O.
 
 A replica's files say where its log starts and which leader epochs it has, and `__remote_log_metadata` says which
-segments exist. Either source may be incomplete. So missing leader epochs are taken from the remote segments, and the
-log start offset advances only over offsets that are known to be deleted. Apache Kafka has no counterpart: it trusts the
-replica's files.
+segments exist. Either one may be incomplete:
+
+- If the replica's files lack leader epochs, the epochs are taken from the remote segments.
+- If the metadata lists no segment for the log's first offsets, that does not prove that they were deleted. The log
+  start offset advances only over offsets that are known to be deleted.
+
+Apache Kafka has no counterpart: it trusts the replica's files.
 """
 
 from __future__ import annotations
