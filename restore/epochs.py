@@ -1,10 +1,11 @@
-"""Corrects the leader epochs of restored batches, where an epoch was already damaged when its batch was uploaded to the
-backup.
+"""Corrects leader epochs that were already damaged when their batches were uploaded to the backup.
 
-No checksum covers a batch's leader epoch. A wrong epoch can usually be detected by comparing it with the neighbouring
-batches, but not in the first or last batch of an uploaded range. In the restored log, such an epoch would make intact
-batches look out of order. So epochs are checked against a second source: for each range, the backup records the last
-epoch, taken from the leader's checkpoint file.
+No checksum covers a batch's leader epoch. A wrong epoch usually stands out from the neighbouring batches. But the
+backup stores a log as separate ranges of batches, and the first and the last batch of a range have only one neighbour.
+A wrong epoch there goes unnoticed, and would make intact batches of the restored log look out of order.
+
+The backup also records the last epoch of each range, taken from the leader's checkpoint file. So a batch's epoch must
+lie between the recorded epochs of the previous range and of its own range. Otherwise the restore corrects it.
 """
 
 from __future__ import annotations

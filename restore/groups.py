@@ -1,12 +1,13 @@
 """Builds the records that reset the consumer groups of a restored cluster. These records remove all group members, and
 lower any committed offset that lies beyond the end of its restored log.
 
-A consumer that survived the original cluster may have a position beyond the end of the restored log, and would commit
-that position. Removing the consumer from its group forces it to join again, and to continue from the restored offsets.
-Group epochs are raised by a large step, so that a delayed request cannot match the epoch of a new membership.
+A consumer may outlive the original cluster, and may have read records that the backup lacks. Its position is then
+beyond the end of the restored log, and it would commit that position. Removing the consumer from its group forces it to
+join again, and to continue from the restored offsets. Group epochs are also raised by a large step, so that a delayed
+request of an old member cannot match a new epoch.
 
-A committed offset can lie beyond the end of its log only if the backup point is incomplete, which means that the point
-has an older state of some logs than of the rest.
+Committed offsets need lowering only if the backup point is incomplete. Such a point has an older state of some logs
+than of the rest, so `__consumer_offsets` can be ahead of those logs.
 """
 
 from __future__ import annotations

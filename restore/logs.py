@@ -77,8 +77,10 @@ def build_log(
     """Turns a partition's downloaded files into a complete, synced log. Raises DamagedLogError if log recovery rejects
     any downloaded batch.
 
-    In an incomplete backup point, some logs are older than the rest, and `stale_ends` has their end offsets. If a
-    transaction has to be aborted because offsets are lost, that transaction is added to `losses`.
+    `stale_ends` matters only for an incomplete backup point, in which some logs have older data than the rest. It has
+    the end offsets of those logs, so that the groups' offsets can be lowered to these ends.
+
+    If lost offsets force the restore to abort a transaction, the transaction is added to `losses`.
     """
     directory, layout, _, _, tiered = download
     name = layout.name.topic_partition
@@ -169,10 +171,11 @@ def _end_transactions(log: Log, plan: RestorePlan, aborted: Collection[int]) -> 
 def _reset_sequences(log: Log) -> None:
     """Removes the idempotent producers from a restored log's producer state.
 
-    A producer that is still running may have sent more batches after the backup point. Its next sequence number would
-    then leave a gap in the restored log. A broker accepts such a gap only from a producer that it does not know.
+    A producer that is still running may have sent more batches after the backup point. The restored log lacks those
+    batches, so the producer's next batch seems to skip sequence numbers. A broker would reject that batch as out of
+    order, but accepts any sequence number from a producer that it does not know.
 
-    The partition's other replicas remove these producers too, each when it becomes the partition's leader.
+    Each other replica of the partition removes these producers when it becomes the leader.
     """
     state = log.producer_state
     if state.producers:

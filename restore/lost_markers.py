@@ -1,8 +1,9 @@
 """During a restore, aborts the transactions whose marker may be among a partition's lost offsets.
 
-If a transaction's commit or abort marker is lost, the producer's next marker would decide that transaction too. Aborted
-records could then become visible. So if a producer has a transaction open where the lost offsets begin, that producer's
-next marker is turned into an abort marker.
+Suppose that a producer aborts transaction A and then commits transaction B, and that A's abort marker is lost. A and B
+now look like one committed transaction, so A's aborted records become visible. To prevent that, the restore finds the
+producers that have an open transaction where the lost offsets begin. It turns the next marker of each such producer
+into an abort marker.
 """
 
 from __future__ import annotations

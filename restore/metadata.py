@@ -4,8 +4,8 @@ Topics, settings, ACLs, users and quotas stay. Brokers, controllers and replica 
 describes a cluster whose brokers have all stopped cleanly, with one replica of each partition in sync. Only that
 replica is restored; the other replicas copy its records by replication.
 
-If a broker was formatted instead of restored, its partitions have no leader until that broker's directories are emptied
-and restored.
+An operator may format a broker by mistake, instead of restoring it. The partitions whose in-sync replica is on that
+broker then have no leader, until the broker's directories are emptied and restored.
 """
 
 from __future__ import annotations
@@ -98,11 +98,11 @@ def _is_tiered(values: Mapping[str, str]) -> bool:
 
 
 def _with_schemas_topics(image: MetadataImage, plan: RestorePlan) -> MetadataImage:
-    """Returns the metadata with the missing schema registry topics added, as empty topics. A registry topic is missing
-    if it was created after the backup point.
+    """Returns the metadata with an empty topic added for each schema registry topic that the backup point lacks.
 
-    The restore writes the highest used schema ids to each registry topic, so that no id is assigned twice. So the topic
-    must exist even if the point lacks it.
+    A registry topic may have been created after the backup point, and clients may still cache the schema ids that it
+    assigned. The restore writes the highest used ids to the topic, so that no id is assigned twice. For that, the topic
+    has to exist.
     """
     topics, configs = dict(image.topics.by_name), dict(image.configs.resources)
     for name in sorted(plan.highest_schema_ids.keys() - topics.keys()):

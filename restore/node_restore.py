@@ -156,9 +156,13 @@ class NodeRestore:
     def begin(self, interrupted: Progress | None, attempt: str) -> None:
         """Prepares the node's directories for the download.
 
-        An interrupted restore is continued if it had the same plan, and put the same bytes into the same files.
-        Otherwise its files are removed. They are also removed if the interrupted restore has skipped damage, but this
-        one must not.
+        If the directories hold an interrupted restore, its download is resumed under three conditions:
+
+        - It had the same plan.
+        - It assigned the same bytes to the same files.
+        - It has skipped no damaged records, or this restore may skip damage too.
+
+        Otherwise its files are removed, and the download starts over.
         """
         digest = hashlib.sha256(repr([log.directory for log in self._logs]).encode())
         for read in self._reads:

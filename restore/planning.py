@@ -1,14 +1,16 @@
 """Chooses the backup point to restore, decides whether the restore may take over the backup, and creates or finds the
 restore's plan.
 
-An idle cluster writes nothing to its backup, so a lack of new points does not prove that the original cluster has
-stopped. Only a clean stop that is recorded in the backup proves that. A restore takes over the backup by writing the
-next backup point. That point contains the plan, and begins a new *generation*: the points written by one cluster. From
-then on, the original cluster cannot write to the backup. The other nodes of the restored cluster read the plan from
-that point.
+A restore that replaces the original cluster takes over its backup, so the original must have stopped. Only a clean stop
+that is recorded in the backup proves that. A lack of new points proves nothing, because an idle cluster writes none.
 
-Each node records that its restore is complete in the backup's object `restores/GENERATION/NODE`. So a plan is used once
-per node, and a second restore gets higher epochs and ids even if the first restored cluster has never written a point.
+The first node to be restored takes over the backup by writing the next backup point. That point begins a new
+*generation* (the points written by one cluster), so the original cluster can no longer write to the backup. The point
+also contains the plan, which the other nodes read when they are restored.
+
+When a node's restore is complete, it writes the object `restores/GENERATION/NODE` to the backup. If the same node is
+restored again, it finds that object, and makes a new plan instead of reusing the old one. So the second restore gets
+higher epochs and ids, even if the first restored cluster has never written a point.
 
 A restore that makes a copy of the cluster writes nothing to the backup. Its plan is derived from the point, so all
 nodes of the copy compute the same plan.
@@ -156,12 +158,12 @@ class Planner:
         """Returns the number of the backup point that has the records to restore for `plan`, or None if no such point
         is left.
 
-        Normally this is `plan.point`. But the nodes that were restored first may already be running, and may have
-        deleted that point as expired. The result is then the number of a copy of that point, which the restore appended
-        to the backup when it began.
+        Normally this is `plan.point`. But nodes are restored one by one, and the first ones may already be running.
+        They may have deleted `plan.point` as expired. The restore began by appending a copy of that point to the
+        backup, and the result is then the number of the copy.
 
-        That copy cannot expire while any partition still waits for a node to be restored. Until then the cluster cannot
-        write a newer complete point.
+        The copy expires only after the cluster has written a newer complete point. The cluster cannot write one while
+        any partition still waits for its node to be restored.
         """
         latest = self._latest
         if plan.point >= latest.oldest:
@@ -363,8 +365,9 @@ class Planner:
     def request_upload(self, plan: RestorePlan, changed: Collection[PartitionKey]) -> None:
         """Appends a backup point that makes the restored cluster upload the `changed` partitions again.
 
-        The logs of these partitions now differ from the backup. Without a new upload, the backup would keep its damaged
-        ranges, and also the commit markers that the restore has turned into abort markers.
+        Because of damage, the restored logs of these partitions differ from the backup. The restore has skipped
+        batches, and may have turned commit markers into abort markers. Without a new upload, the backup would keep the
+        damaged batches and the old markers.
         """
         for _ in range(_APPEND_ATTEMPTS if changed else 0):
             latest = self._latest_of(plan)

@@ -134,8 +134,9 @@ def restore(
 def _check_unused(fork_store: ObjectStore, plan: RestorePlan, nodes_count: int) -> None:
     """Raises RestoreError if `fork_store` already holds a backup.
 
-    A fork is an independent copy of the cluster, and needs an empty location for its own backup. A backup that this
-    same fork has written is no error, because some of the fork's nodes may have been restored and started earlier.
+    A fork is an independent copy of the cluster, and needs an empty location for its own backup. But if the fork's
+    nodes are restored by separate commands, the first nodes may already be running and writing backup points. Such a
+    backup is the fork's own, and causes no error.
     """
     latest = Chain(fork_store).latest()
     if latest is not None and (latest.generation != plan.generation or len(plan.brokers) <= nodes_count):

@@ -1,18 +1,22 @@
 """Restores the part of a log that is in tiered storage.
 
-The backup contains only the records that follow the tiered part. The restored cluster keeps reading the earlier records
-from the original cluster's remote segments. The restore takes only the leader epochs and the producer state from the
-last remote segment. A fork (an independent copy of the cluster) is different, because it must not depend on objects
-that the original will delete. Restoring a fork downloads the remote segments, and the fork's topics are no longer
-tiered.
+The backup contains only the records that follow the tiered part. The earlier records are in the original cluster's
+remote segments, and the restored cluster normally keeps reading them there. The restore then downloads only the leader
+epochs and the producer state of the last remote segment.
 
-A cluster deletes a remote segment only after the last backup point that needs the segment has expired. Three events
-suspend all such deletion: restoring an earlier point, undoing a restore, and the clock going back by over a minute.
-Deletion resumes once every point from before the event has expired.
+A fork (an independent copy of the cluster) must not depend on remote segments, because the original cluster will delete
+them. So restoring a fork downloads the segments, and the fork's topics are no longer tiered.
 
-Segments that the original cluster uploaded after the restored point stay in the bucket unused. An incomplete point may
-have an outdated copy of `__remote_log_metadata`. In that case, records that were tiered and deleted locally between two
-points are reported as damage.
+The remote segments are still there at restore time, because a cluster deletes a segment only after the last backup
+point that needs it has expired. The cluster decides that by comparing times. Times are misleading after an earlier
+point was restored, a restore was undone, or the clock went back by over a minute. After such an event, no segment is
+deleted until every point from before the event has expired.
+
+Segments that the original cluster uploaded after the restored point stay in the bucket unused.
+
+In an incomplete backup point, some partitions have older data than the rest, and `__remote_log_metadata` may be one of
+them. The point then does not know the newest remote segments. If their records were already deleted from the local log,
+they are reported as damage.
 """
 
 from __future__ import annotations

@@ -1,12 +1,17 @@
 """Checks a backup without writing anything.
 
-Every retained backup point must be consistent with the previous one, and the objects that it names must exist and have
-the recorded sizes. Then one point, or every point, is read with the same code as in a restore. This covers the inputs
-of the restore plan, the backed-up records, and the remote segments. Only one full point and the points that build on it
-are in memory at a time.
+Two things are checked:
 
-A point that expires during the run is not reported as damage. If the newest point expires, `verify` begins again, at
-most twice. Planning the reads of 720 simulated points with 385,000 ranges took 215 MB.
+- Every retained backup point must be consistent with the previous one. The objects that it names must exist and have
+  the recorded sizes.
+- The chosen point, or every point, is read with the same code as in a restore. This covers the records from which the
+  restore plan is made, the backed-up batches, and the remote segments.
+
+A running cluster may expire points during the check. That is not reported as damage. If the chosen point (by default
+the newest) expires, `verify` raises PointExpiredError, and the command starts over, at most twice.
+
+Only one full point and the points that build on it are in memory at a time. With 720 simulated points and 385,000
+ranges of batches, planning the reads took 215 MB.
 """
 
 from __future__ import annotations
