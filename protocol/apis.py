@@ -120,11 +120,13 @@ PRIVATE_CLIENT_ID: Final = "__barnabas_private"
 A broker always lists that API in its ApiVersions response to this id, unless it runs release 0.5 or Apache Kafka.
 """
 SERIES_CLIENT_ID: Final = "barnabas-series"
-"""The client id with which a client reads a broker's time series. A broker that records time series advertises
-Barnabas's private API to this id in its ApiVersions response.
+"""The client id that a client uses to read a broker's time series.
 
-PRIVATE_CLIENT_ID cannot be used for this. A broker of release 0.6 advertises the API to PRIVATE_CLIENT_ID too, but does
-not know the time series call, and would report the call as an access denial.
+Time series are read through Barnabas's private API. A broker advertises that API to this client id only if the broker
+records time series. So the ApiVersions response tells the client whether it can ask for them.
+
+PRIVATE_CLIENT_ID would not tell the client that. A broker of release 0.6 advertises the API to PRIVATE_CLIENT_ID, but
+does not know the time series call, and would report the call as an access denial.
 """
 NODE_SOFTWARE: Final = "barnabas-node"
 """The client software name with which Barnabas nodes identify themselves in ApiVersions.

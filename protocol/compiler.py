@@ -1,11 +1,13 @@
 """Compiles message classes to Python source: the code shared by `protocol.encoder` and `protocol.decoder`.
 
-A *run* is a sequence of consecutive fixed-size fields. Each run becomes one call of `struct`, together with the length
-or count that follows it. Nested structs and arrays are unrolled into the same function. So a field costs about a tenth
-of a microsecond, and `print(decoder_source(cls, version))` shows the format of a version as code.
+A *run* is a sequence of consecutive fixed-size fields. The generated code handles a whole run in one call of `struct`,
+together with the length or count that follows the run. Nested structs and arrays are inlined into the same function. As
+a result, a field costs about a tenth of a microsecond.
 
-`resolve` returns a message's schema as data. Annotations are evaluated in the namespace of the message's module, all of
-a class at once, when the class is first used.
+To see the wire format of a message version as code, run `print(decoder_source(cls, version))`.
+
+`resolve` returns a message's schema as data. It evaluates all annotations of a class when the class is first used, in
+the namespace of the message's module.
 """
 
 from __future__ import annotations

@@ -1,9 +1,13 @@
 """Generates decoders, which turn arbitrary bytes into a message or raise DecodeError.
 
-In generated code, `struct.error` and IndexError mean truncated data; `protocol.schema` turns them into DecodeError.
-Slicing never raises, so each length is checked against the remaining bytes. A count is accepted only if that many
-minimal elements could follow, and is also capped, because a few bytes of input can become a hundred bytes of objects. A
-tagged field must end where its size says. Invalid UTF-8 gets replacement characters, as in Java.
+The generated code does not trust its input:
+
+- If the data is truncated, a read raises `struct.error` or IndexError. `protocol.schema` turns both into DecodeError.
+- Slicing past the end raises nothing in Python, so each length is checked against the remaining bytes.
+- An array's element count is accepted only if the remaining bytes could hold that many elements. The count also has a
+  fixed limit, because a few bytes of input can become a hundred bytes of Python objects.
+- A tagged field must end exactly where its size says.
+- Invalid UTF-8 is decoded with replacement characters, as in Java.
 """
 
 from __future__ import annotations

@@ -1,11 +1,14 @@
 """The protocol's error codes, and the exceptions for other kinds of failure.
 
-There are four kinds. An expected outcome is an `ErrorCode` in a response, which deeply nested code may raise as
-`ApiError`. A protocol violation is a `DecodeError` and closes the connection. A disk failure is a `StorageError` and
-takes its log directory offline. Bugs fail asserts.
+There are four kinds of failure:
 
-Codes, names and `retriable` are Kafka's (`org.apache.kafka.common.protocol.Errors`). The default messages are our own,
-and go into `error_message` fields when there is no more specific one.
+- An expected failure is an `ErrorCode` in a response. Deeply nested code may raise the code as `ApiError`.
+- A protocol violation is a `DecodeError`, and closes the connection.
+- A disk failure is a `StorageError`, and takes the log directory offline.
+- A bug fails an assert.
+
+Codes, names and `retriable` are Kafka's (`org.apache.kafka.common.protocol.Errors`). The default messages are our own.
+A response carries the default message in its `error_message` field if there is no more specific message.
 """
 
 from __future__ import annotations

@@ -181,10 +181,11 @@ def parse_metadata_version(text: str) -> MetadataVersion:
 class Feature(NamedTuple):
     """A feature other than metadata.version.
 
-    `latest` is the newest production level in Kafka 4.4, and `served` is the highest level that this node supports.
-
-    `bootstrap` maps each feature level to the first metadata.version in which a new Kafka cluster gets the level by
-    default. `needs_metadata_version` maps a feature level to the lowest metadata.version that allows the level.
+    - `latest` is the feature's newest production level in Kafka 4.4.
+    - `served` is the highest level that this node supports.
+    - `bootstrap` gives Kafka's default level for a new cluster. For example, {1: V} means that a cluster starts at
+      level 1 if it is created with metadata.version V or later.
+    - `needs_metadata_version` maps a level to the lowest metadata.version that allows the level.
     """
 
     name: str

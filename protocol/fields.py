@@ -36,10 +36,13 @@ class Versions(NamedTuple):
 class Field(msgspec.Struct, frozen=True):
     """The wire format of one message field.
 
-    `versions` are the message versions that have the field, and `nullable` are the versions in which the field may be
-    null. With `tag`, the field is a tagged field in the versions that `tagged` lists (by default, all). `ignorable`
-    allows a sender to drop a value that the version cannot carry. `key` marks a field that identifies an element of its
-    array. `compact=False` keeps the old length prefix in flexible versions.
+    - `versions`: the message versions that have the field.
+    - `nullable`: the versions in which the field may be null.
+    - `tag`: the tag number, if this is a tagged field.
+    - `tagged`: the versions in which the field is tagged; by default, all of `versions`.
+    - `ignorable`: whether a version that lacks the field may silently drop its value.
+    - `key`: whether the field identifies its struct among the elements of an array.
+    - `compact`: False if the field keeps its fixed-size length prefix even in flexible versions.
     """
 
     versions: str

@@ -1,7 +1,13 @@
 """The topics in which a cluster keeps its own state.
 
-This table decides which topics are skipped by name patterns, may use the disk reserve, have their replicas checked by
-`doctor`, and are listed in the manual. Counterpart: Topic.INTERNAL_TOPICS, which has only the first three.
+The table in this module decides which of these topics:
+
+- are skipped by name patterns such as `*`;
+- may use the disk reserve;
+- have their replicas checked by `doctor`;
+- are listed in the manual.
+
+Counterpart: Topic.INTERNAL_TOPICS, which has only the first three topics of the table.
 """
 
 from __future__ import annotations
@@ -15,10 +21,12 @@ REPLAYS_TOPIC: Final = "_barnabas_replays"
 REGISTRY_GROUP_ID: Final = "schema-registry"
 SCHEMAS_TOPIC: Final = "_schemas"
 SCHEMAS_PRODUCER_ID: Final = 1 << 62
-"""The producer id that all schema registries share.
+"""The producer id with which all schema registries write to the schemas topic.
 
-Because the id is shared, the broker's check of sequence numbers rejects a registry's write if another registry has
-written first. Clusters assign producer ids from 0 upwards, and this id is far above them.
+Sharing the id keeps a registry from writing on the basis of outdated state. If two registries write at once, both use
+the same sequence number, and the broker appends only the first batch.
+
+The id cannot collide with another producer's, because a cluster assigns ids from 0 upwards and never gets this far.
 """
 
 

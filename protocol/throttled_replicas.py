@@ -1,13 +1,15 @@
 """The settings that throttle replication during a reassignment, and how they are told apart from a user's own
 throttles.
 
-Brokers have the throttle rates. Topics have the lists of throttled replicas, with entries of the form PARTITION:BROKER.
-`barnabas cluster reassign` marks its lists with the extra entry `MARK`, which names no real broker. When the
-reassignment ends, marked lists are removed, along with the rates of the brokers in them.
+A throttle has two parts: rates in the brokers' settings, and lists of throttled replicas in the topics' settings. Each
+list entry has the form PARTITION:BROKER.
 
-If a user has set the rates of a listed broker, those rates must be kept. The list then gets a `KEEPS_RATES` entry for
-that broker, and `MARK` is left out. The reason is that older controllers do not know `KEEPS_RATES`: if they saw `MARK`,
-they would remove the user's rates. Without `MARK`, they leave the cleanup to the command.
+`barnabas cluster reassign` adds the entry `MARK`, which names no real broker, to the lists that it sets. When the
+reassignment ends, the controller removes the marked lists, and the rates of the brokers in those lists.
+
+A user may have set a broker's rates already, and those rates must stay. The command then marks the list with a
+`KEEPS_RATES` entry for that broker, instead of with `MARK`. It cannot use both, because an older controller knows only
+`MARK`, and would remove the user's rates. Without `MARK`, an older controller leaves the cleanup to the command.
 """
 
 from __future__ import annotations

@@ -1,11 +1,12 @@
-"""BarnabasBackup: Barnabas's private API, the only one that is not Apache Kafka's.
+"""BarnabasBackup: Barnabas's private API, the only one that is not Apache Kafka's. Despite its name, it is not only for
+backups.
 
-It was first used for backups, and now also carries other calls. On a broker's listener, a request carries one call,
-which is a tagged struct in MessagePack. `broker/api/handlers/barnabas_backup.py` chooses the handler by the tag. A
-broker advertises the API only to the client ids in `protocol/apis.py`.
+On a broker's listener, each request carries one call, encoded in MessagePack with a tag that names the call.
+`broker/api/handlers/barnabas_backup.py` chooses the handler by that tag. A broker advertises the API only to the client
+ids in `protocol/apis.py`.
 
-On a controller's listener, the request and the response each carry their sender's restore generation. This id keeps the
-nodes of a restored cluster apart from other nodes (`broker/network/generations.py`).
+On a controller's listener, two nodes use the API to tell each other which backup restore their data comes from. This
+keeps a restored node from joining the original cluster (`broker/network/generations.py`).
 """
 
 from __future__ import annotations

@@ -36,8 +36,8 @@ REPLACED_SEGMENT_SUFFIX: Final = "replaced.deleted"
 COMMITTED_METADATA_END: Final = ".barnabas-committed"
 """The file in the metadata log's folder that stores a lower bound of the committed offset.
 
-Its name sorts first, so rsync copies it before the log segments. So a copy that rsync makes of the folder has all
-records below the stored offset.
+rsync may copy the folder while the node is running. The copy must then have all records below the stored offset. The
+leading dot ensures that: rsync copies files in the order of their names, so it copies this file before the segments.
 """
 REMOVED_TOMBSTONES: Final = "barnabas-removed-tombstones"
 LEFTOVER_PREFIX: Final = "leftover-"

@@ -1,11 +1,11 @@
-"""Encodes in metadata offsets which *history* a metadata log belongs to.
+"""Lets the offsets of a metadata log show which *history* the log belongs to.
 
-Metadata logs can diverge, for example after disks were restored. `barnabas keep-history` resolves that by choosing one
-log, and each such choice starts a new history. The chosen log continues in a new range of offsets. The range encodes
-how often the command has been used, and whose log was kept.
+The nodes' metadata logs can diverge, for example after disks were restored. The operator then chooses one log with
+`barnabas keep-history`. That choice starts a new history: the chosen log jumps to a new range of offsets. The range
+depends on how many such choices the cluster has seen, and on which node's log was chosen.
 
-So any offset that the leader sends shows a quorum member whether the leader's history differs from the member's own. No
-message or record needs a new field.
+Two logs belong to the same history if their offsets are in the same range. So a quorum member can compare its history
+with the leader's by looking at any offset that the leader sends. No message or record needs a new field.
 """
 
 from __future__ import annotations
@@ -30,11 +30,11 @@ def count_choices(offset: int) -> int:
 
 
 def compute_next_start(end_offset: int, node_rank: int) -> int:
-    """Returns the offset at which a metadata log continues after the operator has chosen it among diverged logs, with
-    `barnabas keep-history`.
+    """Returns the offset at which a metadata log continues after `barnabas keep-history` has chosen to keep it.
 
-    The operator might run the command on two nodes, so that each keeps its own log. The two nodes have different values
-    of `node_rank`, so their logs continue in different offset ranges, and can be told apart.
+    The offset is in a new range, which depends on `node_rank`, a number that differs from node to node. This matters if
+    the operator tells two nodes to each keep their own log. The two logs then continue in different ranges, and can be
+    told apart.
     """
     number = (count_choices(end_offset) + 1) * _RANGES_PER_CHOICE + node_rank % _RANGES_PER_CHOICE
     return number * HISTORY_OFFSETS + end_offset % HISTORY_OFFSETS

@@ -1,11 +1,11 @@
 """Hides newer values of `RefusalKind` and `BacklogKind` from old clients that cannot decode them.
 
-Release 0.5 rejects a broker's whole report if one row has an unknown kind, and then skips the remaining brokers. Later
-releases decode each row separately, and treat a backlog of an unknown kind as a problem.
+A client of release 0.5 rejects a broker's whole report if one row has an unknown kind, and then skips the remaining
+brokers. Newer clients decode each row separately, and treat a backlog of an unknown kind as a problem.
 
-A client of a later release announces that it accepts unknown kinds. In DescribeConfigs it adds ALL_KINDS_KEY to the
-requested keys, and in ListGroups it sets `LagQuery.reads_all_kinds`. All other clients get only the kinds listed in
-this module. So a new `RefusalKind` or `BacklogKind` needs no change here.
+A newer client tells the broker that it accepts unknown kinds. In DescribeConfigs it adds ALL_KINDS_KEY to the requested
+keys, and in ListGroups it sets `LagQuery.reads_all_kinds`. Any other client gets only the kinds that release 0.5 knows.
+This module lists those old kinds, so adding a new kind needs no change here.
 """
 
 from __future__ import annotations

@@ -54,11 +54,11 @@ class LogReport(msgspec.Struct, frozen=True, array_like=True, gc=False):
     epochs: tuple[tuple[int, int], ...] = ()
     """The log's last leader epochs with their start offsets, oldest first."""
     suspect_end: int = UNKNOWN
-    """An estimate of the log's true end offset, for a log whose unsynced part seems to have damaged offsets or epochs.
-    The value is UNKNOWN for any other log.
+    """Where the log probably ends, if the offset or leader epoch of its last, unsynced batch seems damaged. UNKNOWN if
+    nothing seems damaged.
 
-    Damage can make the offsets jump ahead. So the estimate is the log end offset minus the gap in the offsets before
-    the last batch.
+    For example, a flipped bit can make the last batch start at offset 1124 instead of 100. The log then seems 1024
+    records longer than it is. This field is `end_offset` minus that gap.
     """
 
 
@@ -85,11 +85,11 @@ class Candidate(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class PendingElection(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The replicas that a partition's next leader election must consider. This struct is stored in the partition's
-    metadata record.
+    """The replicas that the controller must consider when it next elects a partition's leader.
 
-    The controller keeps the struct for as long as the partition acknowledges no writes. A PartitionChangeRecord that
-    lacks the struct clears it. For example, every such record from Apache Kafka does.
+    This struct is a tagged field of the partition's metadata records. The controller stores it only while the partition
+    cannot acknowledge writes, because it has no leader or too few in-sync replicas. Any PartitionChangeRecord without
+    the tagged field clears the struct, including every one that Apache Kafka writes.
     """
 
     last_isr: tuple[int, ...] = ()

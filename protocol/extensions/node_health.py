@@ -1,9 +1,10 @@
-"""The health of a broker's disks and of its peers' listeners. From these reports, the controller decides which broker
-is impaired.
+"""The health reports from which the controller decides whether a broker is impaired.
 
-A broker sends its `HealthReport` in each heartbeat. If any broker is impaired, the heartbeat response names one
-impaired broker, preferably the heartbeat's sender. Tools read both the report and the impaired broker with a
-DescribeConfigs request that names `HEALTH_STATUS_KEY`.
+A broker reports on its own disks, and on whether it can reach the listeners of other nodes. It sends this
+`HealthReport` in each heartbeat. If any broker is impaired, the heartbeat response names one impaired broker,
+preferably the heartbeat's sender.
+
+Tools can ask a broker for its report and for the impaired broker, with the DescribeConfigs key `HEALTH_STATUS_KEY`.
 """
 
 from __future__ import annotations
@@ -44,11 +45,10 @@ class DiskHealth(msgspec.Struct, frozen=True, omit_defaults=True):
     """The duration of the longest sync that ended in the last few seconds."""
 
     def is_hung(self, after_ms: int = FAULT_AFTER_MS) -> bool:
-        """Whether the disk counts as hung.
+        """Whether the disk counts as hung, because a write or sync has been pending for too long.
 
-        The disk is hung if a write or sync is pending, and no sync has finished for `after_ms`. While other syncs still
-        finish, the limit for the pending operation is several times `after_ms`. That operation may just be slow, for
-        example because it has a gigabyte to write.
+        If no other sync finishes in the meantime, the limit is `after_ms`. If other syncs do finish, the limit is
+        several times higher. The disk is then working, and the pending operation may just have a gigabyte to write.
         """
         return self.stalled_ms >= after_ms or self.pending_ms >= _BUSY_DISK_FACTOR * after_ms
 
@@ -103,11 +103,11 @@ class HealthStatus(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 def find_listeners_lost_by_all(reports: Iterable[HealthReport]) -> set[str]:
-    """Returns the names of the client listeners that are unreachable on every node where they were probed by a peer.
-    Listeners that were probed on only one node are left out.
+    """Returns the names of the client listeners that no node can reach on any other node.
 
-    The likely cause is a firewall that admits only applications. So such a listener does not show that any node is
-    faulty.
+    For example, the nodes probe each other's listener EXTERNAL, and every probe fails. The likely cause is a firewall
+    that admits only applications, so the failures do not show that any node is faulty. A name is returned only if the
+    probes went to at least two different nodes.
     """
     probes = [each for report in reports for each in report.listeners if each.role == ListenerRole.CLIENTS]
     nodes: dict[str, set[int]] = {}

@@ -1,11 +1,12 @@
 """The private API call behind `barnabas cluster keep-replica`, which repairs a partition whose replicas have different
 records.
 
-The call makes a follower copy its whole log again from the leader that the operator has chosen. It also makes that
-leader save the records that tiered storage lacks.
+The operator chooses the replica to keep, and that replica leads the partition. The call then makes a follower copy its
+whole log again from the leader. The call also makes the leader save those of its records that tiered storage lacks.
 
-The command repeats the call to learn the progress. Each copy is tied to one leader epoch, so an old or repeated call
-never copies from a leader that the operator has not chosen.
+The command repeats the call to learn the progress. Each call names a leader epoch, and the copy is tied to that epoch.
+So after a leader change, an old or repeated call cannot make a follower copy from a replica that the operator has not
+chosen.
 """
 
 from __future__ import annotations

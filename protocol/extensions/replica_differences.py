@@ -1,13 +1,18 @@
 """The offsets at which replicas of a partition provably have different records.
 
-A broker reports only a difference that it has proven itself: at one offset, it has read an intact, committed record
-from its own replica, and a different record from an in-sync replica. The other broker may or may not report the
-difference too, perhaps at another offset. So a client must merge the reports of all brokers by topic id and partition.
+A broker reports only a difference that it has proven itself. It has read an intact, committed record from its own
+replica, and a different record at the same offset from an in-sync replica. The broker with that other replica may
+report nothing, or a difference at another offset. So a client must merge the reports of all brokers by topic id and
+partition.
 
-A reported difference survives restarts. It is resolved when the records at its offset are equal, no replica has the
-offset any more, or the differing replica is gone. The broker then compares the rest of the log, and either reports the
-next difference or removes the entry. An unreachable broker never causes an entry to be removed. While an entry exists,
-the broker also reports the data safeguard `replicas-differ` (see `safeguards.py`).
+A broker keeps reporting a difference, also after a restart, until one of these happens:
+
+- The records at the offset have become equal.
+- No replica has the offset any more.
+- The differing replica is gone. It is not enough that its broker is unreachable.
+
+The broker then compares the rest of the log, and either reports the next difference or stops reporting the partition.
+While a broker reports a difference, it also reports the data safeguard `replicas-differ` (see `safeguards.py`).
 """
 
 from __future__ import annotations

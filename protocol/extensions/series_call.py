@@ -62,10 +62,11 @@ class TopicValues(NamedTuple):
 
 
 class GroupValues(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The consumer groups' lag during one point of a time series: each group's highest lag, and the longest time for
-    which any group's record has been unread.
+    """The lag of the consumer groups during the interval that one point of a time series covers.
 
-    Lags are listed for each group instead of being summed, because two coordinators may report the same group.
+    The values are each group's highest lag in the interval, and the longest time for which any group has left a record
+    unread. The lags are listed by group, because two coordinators may report the same group. With only a sum from each
+    coordinator, that group would be counted twice.
     """
 
     indexes: bytes
@@ -138,8 +139,6 @@ class SeriesReply(msgspec.Struct, kw_only=True):
 
     A request that sets `with_node` needs Describe on the cluster. A request that sets `name` needs Describe on the
     topics or group involved.
-
-    `with_node` needs that permission on the cluster, and a request by `name` needs it on the resources involved.
     """
     withholds_groups: bool = False
     """Whether a group was left out of the reply only because the group reads a topic that the caller may not

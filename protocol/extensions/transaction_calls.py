@@ -1,9 +1,10 @@
 """Private calls between transaction coordinators and partition leaders, used to recover after a loss of records.
 
-This module also defines `Commit`, which identifies the records that a transaction's commit covered. A call and its
-reply are tagged fields of a WriteTxnMarkers request without markers. Calls go only to brokers that have registered
-`LOG_RECOVERY_FEATURE`. Each call names the leader epochs that its sender knows, and fails if the receiver knows
-different epochs.
+A call travels as a tagged field of a WriteTxnMarkers request that has no markers, and the reply as a tagged field of
+the response. Calls go only to brokers that have registered `LOG_RECOVERY_FEATURE`. A call names each partition together
+with the leader epoch that the sender knows, and fails if the receiver knows a different epoch.
+
+This module also defines `Commit`, which identifies the records of a committed transaction.
 """
 
 from __future__ import annotations
@@ -78,10 +79,10 @@ class FindOutcomes(msgspec.Struct, frozen=True, array_like=True):
     shards: list[tuple[int, int]]
     """Partitions of `__transaction_state`, with their leader epochs."""
     transactions: list[tuple[OpenTransaction, int | None]]
-    """The open transactions to decide, as (transaction, loss epoch).
+    """The open transactions to decide, as pairs of (transaction, loss epoch).
 
-    The loss epoch is the leader epoch in which the transaction's partition last lost records. The loss epoch is given
-    only if the transaction was already open at the time of that loss, and is otherwise None.
+    If a transaction was already open when its partition last lost records, the loss epoch is the leader epoch of that
+    loss. For any other transaction, the loss epoch is None.
     """
 
 
@@ -94,8 +95,7 @@ class Outcome(IntEnum):
     ABORT_AND_FENCE = 0
     """Abort the transaction, and bump the producer epoch to fence the producer.
 
-    This is the default outcome. A coordinator chooses a different outcome only if it knows of a producer that may still
-    be using the transaction's producer id.
+    This is the default, which applies for example if no coordinator knows the transaction's producer id.
     """
     RETRY = 1
     CONTINUE = 2

@@ -1,11 +1,11 @@
 """Health problems of a voter, such as a full disk or an expiring certificate.
 
-Raft messages carry these problems, because clients cannot reach a dedicated controller. Each problem is an empty tagged
-field in the voter's Fetch of the metadata log, and in the voter's entry in the DescribeQuorum response. Raft does not
-interpret these fields.
+Clients cannot reach a dedicated controller to ask about its health, so the problems travel in Raft messages. A voter
+adds one empty tagged field for each problem to its Fetch of the metadata log. The leader repeats these fields in the
+voter's entry of the DescribeQuorum response. Raft itself does not interpret them.
 
-An expired certificate must be reported because it is otherwise invisible. The voter looks healthy while its connections
-stay open, but cannot take part in the next election.
+An expired certificate would be invisible without this report. The voter's open connections keep working, so the voter
+looks healthy, but it cannot take part in the next election.
 """
 
 from __future__ import annotations

@@ -1,9 +1,14 @@
-"""Parses regular expressions of Java into a tree.
+"""Parses Java regular expressions into a tree.
 
-The supported syntax is what matters for matching whole strings: characters, `.`, classes with ranges, negation and the
-predefined ones, groups, alternatives, and all repetitions (greedy and reluctant repetitions mean the same here), `^`,
-`$`, `\\Q...\\E`. The following are not supported, and raise PatternError: back references, look-around, possessive
-repetitions, word boundaries, classes of Unicode properties other than the ASCII ones, intersections, and flags.
+The parser supports what is needed to match whole strings:
+
+- characters, `.`, `^`, `$` and `\\Q...\\E`;
+- character classes, including ranges, negation and the predefined classes;
+- groups and alternatives;
+- greedy and reluctant repetitions, which mean the same when the whole string must match.
+
+The following raise PatternError: back references, look-around, possessive repetitions, word boundaries, Unicode
+property classes other than the ASCII ones, intersections of classes, and flags.
 """
 
 from __future__ import annotations

@@ -1,12 +1,14 @@
-"""Compression of record batches: gzip, snappy, lz4 and zstd, within limits.
+"""Compresses and decompresses the records of a batch (the bytes after its header) with gzip, snappy, lz4 or zstd.
 
-This module handles the bytes that follow the header of a compressed batch. Output matches Kafka's
-Compression.wrapForOutput (snappy in the xerial stream format, lz4 as one frame of independent 64 KB blocks), and input
-is accepted only if Kafka's wrapForInput accepts it: data that Java consumers could not read must not enter a log. Every
-decompressor works in bounded space and time: `max_bytes` limits the output before it is allocated, and the number of
-blocks, chunks and members is limited by the size of the input. Anything malformed is a DecodeError. Libraries are
-imported on first use, since most nodes need only one or two. Kafka's counterpart: org.apache.kafka.common.compress;
-KIP-110 (zstd), KIP-390 (levels).
+The output matches Kafka's Compression.wrapForOutput: snappy uses the xerial stream format, and lz4 is one frame of
+independent 64 KB blocks. Input is accepted only if Kafka's wrapForInput would accept it, because data that Java
+consumers cannot read must not enter a log. Malformed input raises DecodeError.
+
+Decompression takes bounded memory and time. `max_bytes` limits the output before it is allocated, and the size of the
+input limits the number of blocks and chunks. The number of gzip members has a fixed limit.
+
+Each library is imported on first use, since most nodes need only one or two. Kafka's counterpart:
+org.apache.kafka.common.compress; KIP-110 (zstd), KIP-390 (levels).
 """
 
 from __future__ import annotations
@@ -398,11 +400,13 @@ def _decompress_zstd_frame(frame: memoryview, size_max: int, limited: bool, max_
 
 
 def _zstd_frame(view: memoryview, start: int, blocks_left: int, room: int) -> tuple[int, int, int]:
-    """Measures the zstd frame at `start` by reading its block headers, without decompressing it. Returns (end position,
-    maximum decompressed size, remaining `blocks_left`). The size is -1 for a skippable frame.
+    """Measures the zstd frame at `start` by reading its block headers, without decompressing it.
 
-    A frame with more than `blocks_left` blocks raises DecodeError. The error is a DecompressionLimitError if the blocks
-    that were read until then could decompress to more than `room` bytes.
+    Returns (the frame's end position, its maximum decompressed size, `blocks_left` minus the frame's blocks). The size
+    is -1 for a skippable frame.
+
+    Raises DecodeError if the frame has more than `blocks_left` blocks. If the blocks within that limit could already
+    decompress to more than `room` bytes, the error is the more specific DecompressionLimitError.
     """
     end = len(view)
     if end - start < 8:

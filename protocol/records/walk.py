@@ -1,9 +1,14 @@
 """Validates the records of a batch before an append, without creating record objects.
 
-`walk_records` checks that exactly `count` records fill the payload, that nested lengths fit, that offset deltas are 0,
-1, 2, ..., and that timestamps fit in 64 bits. It returns the largest timestamp and the records that break a topic rule
-(no key, timestamp out of range), which the response lists individually. A broken structure raises
-MalformedRecordsError. `decode_records` creates the objects.
+`walk_records` raises MalformedRecordsError unless all of these hold:
+
+- Exactly `count` records fill the payload.
+- Each key, value and header fits into its record.
+- The offset deltas are 0, 1, 2, ...
+- The timestamps fit in 64 bits.
+
+It returns the largest timestamp, and the records that break a rule of the topic: a missing key, or a timestamp out of
+range. The Produce response lists each of those records. A caller that needs record objects uses `decode_records`.
 
 Both functions exist in C (walk.c) and in Python (here and in record.py), with equal results for every input. The C
 version is used if it was built. Kafka's counterpart: LogValidator.validateRecord over DefaultRecordBatch.iterator.
