@@ -1,15 +1,16 @@
 """Stops a member before it would truncate committed records to follow a leader whose log has diverged.
 
-Raft never truncates a committed record, provided that every majority includes a voter that has it. An operator can
-violate this condition by adding empty voters to the configuration, or by restoring old copies of several disks. The
-cluster then has two histories of metadata. Only the operator knows which is right, so the member stops with its log
-unchanged. Apache Kafka truncates.
+A new Raft leader has every committed record, provided that every majority includes a voter with that record. An
+operator can break this condition by adding empty voters to the configuration, or by restoring old copies of several
+disks. The quorum may then elect a leader that lacks committed records, and the cluster has two versions of its
+metadata. Only the operator knows which is right. So a member that has the missing records stops, and leaves its log
+unchanged. Apache Kafka truncates the log instead.
 
-There is one exception: records that change no metadata, such as NoOpRecords, may be truncated. If a leader lacks
-committed records, the driver reads them to check for this exception.
+There is one exception: records that change no metadata, such as NoOpRecords, may be truncated. The driver reads the
+records that the leader lacks, to check for this exception.
 
-Observers stop too, although they never lead the quorum. Otherwise, the data in their partitions would not match the
-leader's metadata.
+Observers stop too, although they never lead the quorum. If an observer followed the leader, the data in its partitions
+would no longer match its metadata.
 """
 
 from __future__ import annotations

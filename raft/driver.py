@@ -1,10 +1,12 @@
 """The asyncio shell around the Raft state machine, and its interface to the rest of the node.
 
-The driver owns the log. It turns calls, requests, responses and timers into events, passes them to the pure state
-machine (`quorum.py`) and performs the effects strictly in order. An effect that waits for the disk, such as writing
-quorum-state or a fetched snapshot, blocks all later effects. The state machine may process further events meanwhile. So
-nothing is sent or written before the state that it depends on is durable. Log syncs block nothing: appends go to the
-page cache immediately, and `syncing.py` makes them durable.
+The driver owns the log. It turns calls, requests, responses and timers into events, and passes them to the pure state
+machine (`quorum.py`). The state machine returns *effects*, such as writes and requests, for the driver to perform.
+
+The driver performs the effects strictly in order, so that nothing is sent or written before the state that it depends
+on is durable. While one effect waits for the disk, such as writing quorum-state or a fetched snapshot, all later
+effects wait too. The state machine can still process events during that wait. Log syncs are the exception, and delay no
+effect: appends go to the page cache immediately, and `syncing.py` makes them durable.
 
 An exception in a step or an effect is fatal, because the state machine may no longer match the log, and because a
 failed fsync must not be retried. The driver then stops, and `on_fault` must stop the process. Counterparts in Kafka:
@@ -104,11 +106,11 @@ COMMITTED_SYNC_PAUSE_S = 0.5
 NO_SPACE_RETRY_S = 0.5
 SENT_OFFSETS_KEPT = 32
 QUEUED_EFFECTS_MAX = 1000
-"""The number of queued effects (actions that the Raft state machine has requested) at which a node pauses. A leader
-never pauses.
+"""How many effects (actions that the Raft state machine has requested) may be queued before a node pauses.
 
-Effects pile up while the disk hangs or is full, which may last for days. A paused node rejects requests and stops its
-timers, so the other nodes see it as a frozen process.
+Effects pile up while the disk hangs or is full, which may last for days. To keep the queue from growing, the node
+pauses: it rejects requests and stops its timers. To the other nodes, it looks like a frozen process. A leader never
+pauses.
 """
 
 
@@ -792,9 +794,9 @@ class RaftDriver:
         """Stores the committed offset on disk, so that this node refuses to truncate the log below that offset after a
         restart.
 
-        On an idle sole voter, the stored offset does not cover the NoOpRecords at the end of the log. A copy of the
-        running node's directory can easily lack the newest of these records. Their loss should not count as an error,
-        because they change no metadata.
+        The only voter of a quorum leaves out the NoOpRecords at the end of its log. An idle controller keeps writing
+        these records, so a copy of its directory can easily lack the newest ones. They change no metadata, so a node
+        that starts from such a copy should not report them as lost.
         """
         quorum = self._started
         if not quorum.installing:
@@ -870,10 +872,11 @@ class RaftDriver:
             self._spawn(self._send_cold_records(effect, found))
 
     def _has_wrong_epoch(self, effect: SendRecords, records: Buffer) -> bool:
-        """Whether the leader epoch field is corrupt in a committed batch that is about to be sent.
+        """Whether a committed batch that is about to be sent has a corrupt leader epoch.
 
-        The batch's CRC does not cover this field, so the field is checked against the log's list of epochs. A follower
-        would accept the corrupt batch, and later find that its committed log diverges from the leader's.
+        A batch's CRC does not cover its leader epoch, so a follower could not detect the corruption. It would append
+        the batch, and later find that its committed log diverges from the leader's. So the leader compares the epoch of
+        each batch with its own list of epochs before sending.
         """
         ends = {}
         if effect.start_offset < self._committed_offset:

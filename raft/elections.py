@@ -1,9 +1,15 @@
 """Leader election: the requests and responses of Vote, BeginQuorumEpoch and EndQuorumEpoch.
 
-Each request is validated in the same order as in Kafka, because clients distinguish the errors. The order is: cluster
-id, partition, field values, epoch, and finally whether the request is addressed to this replica. So this node adopts a
-newer epoch even from a request that is addressed to another replica. Counterparts in Kafka: the three handlers in
-KafkaRaftClient; `canGrantVote` of its states.
+The sender of a request acts on the error code, so each request is validated in the same order as in Kafka:
+
+1. the cluster id
+2. the partition
+3. the field values
+4. the epoch
+5. whether the request is addressed to this replica
+
+Because step 4 comes before step 5, this node adopts a newer epoch even from a request that is addressed to another
+replica. Counterparts in Kafka: the three handlers in KafkaRaftClient; `canGrantVote` of its states.
 """
 
 from __future__ import annotations
@@ -329,13 +335,13 @@ def on_request_failed(quorum: Quorum, event: ResponseArrived) -> None:
 
 
 def _on_refused(quorum: Quorum, node_id: int) -> None:
-    """Starts the next election early if the leader refuses connections, which suggests that the leader's process has
-    died.
+    """Brings the next election forward if `node_id` is the leader and has refused a connection.
 
-    Kafka waits for the whole fetch timeout in this case. Waiting gains nothing, because a leader that restarts is no
-    longer the leader. From now on, this voter may also grant pre-votes to others.
+    A refused connection suggests that the leader's process has died. Kafka would still wait for the whole fetch
+    timeout. That wait gains nothing, because the process will not be the leader after its restart. So this voter
+    schedules an early election, and becomes willing to grant pre-votes to other voters.
 
-    The leader may still be alive, behind a firewall that blocks only this voter. The other voters then reject this
+    The leader may in fact be alive, behind a firewall that blocks only this voter. The other voters then reject this
     voter's pre-vote. After a few tries, this voter falls back to waiting for the fetch timeout.
     """
     follower = quorum.state

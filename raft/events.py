@@ -129,8 +129,8 @@ class BatchAppended(msgspec.Struct, frozen=True):
 class LogSynced(msgspec.Struct, frozen=True):
     """Event: a sync has finished, so everything below `end_offset` is durable.
 
-    `truncations` is the number of times that the log had been truncated when the sync began. If the log has been
-    truncated more often by now, the log was truncated during the sync, and `end_offset` is out of date.
+    `truncations` is the log's count of truncations at the start of the sync. If the count is higher by now, the log was
+    truncated during the sync, and `end_offset` is out of date.
     """
 
     end_offset: int
@@ -282,11 +282,11 @@ class AdvanceHighWatermark(msgspec.Struct, frozen=True):
 
 
 class ChangeLeader(msgspec.Struct, frozen=True):
-    """Effect: notify the listeners of a new leader or epoch.
+    """Effect: notify the listeners (the consumers of the metadata log) of a new leader or epoch.
 
-    If this node is the new leader, `start_offset` is the first offset of its epoch. A listener is then notified only
-    after it has read past that offset. By then, it has seen all records of earlier epochs. On other nodes,
-    `start_offset` is not set.
+    `start_offset` is set only if this node is the new leader, and is the first offset of the new epoch. Each listener
+    is then notified only after it has read past that offset. This way, the listener has seen all records of earlier
+    epochs before it learns that this node leads.
     """
 
     leader_id: int | None

@@ -1,11 +1,13 @@
-"""Delivers snapshots, committed batches and leader changes, in order, to the state machines on top of Raft.
+"""Delivers the committed metadata log and leader changes, in order, to the *listeners* that consume them.
 
-A new listener gets the latest snapshot, then the log from there to the high watermark, and then all later commits. When
-this node becomes the leader, a listener is notified only after it has read the new epoch's first record, and so all
-records of earlier epochs. Other leader changes are delivered as soon as they are known. Batches that this node appended
-are passed on as the original objects. All other batches are read from the log and decoded lazily, record by record, so
-that a large batch does not block the event loop. Counterparts in Kafka: RaftClient.Listener, ListenerContext,
-BatchReader.
+A new listener gets the latest snapshot, then the log from there to the high watermark, and then each later commit.
+
+A listener usually learns of a leader change at once. But if this node has become the leader, the listener must first
+have seen all records of earlier epochs. So it is notified only after it has read the new epoch's first record.
+
+If this node appended a batch itself, listeners get the original record objects. Any other batch is read from the log
+and decoded lazily, record by record, so that a large batch does not block the event loop. Counterparts in Kafka:
+RaftClient.Listener, ListenerContext, BatchReader.
 """
 
 from __future__ import annotations
@@ -218,11 +220,10 @@ class ListenerContext:
             self._listener.on_leader_change(leader.leader_id, leader.epoch)
 
     async def _load_snapshot(self) -> bool:
-        """Gives the listener the latest snapshot, if the listener cannot continue from the log.
+        """Gives the listener a new starting point if it is new, or if its next offset has been deleted from the log.
 
-        That is the case if the listener is new, or if its next offset has been deleted from the log. If there is no
-        snapshot, the listener starts at offset 0 instead. Returns False if the listener could already continue from the
-        log.
+        The listener gets the latest snapshot. If there is no snapshot, the listener starts at offset 0. Returns False
+        if the listener needed no new starting point.
         """
         if self.next_offset >= max(0, self._source.log_start_offset):
             return False

@@ -1,10 +1,15 @@
 """Quorum membership: DescribeQuorum, and adding, removing and updating one voter at a time (KIP-853).
 
-A change is one VotersRecord, which takes effect when it is appended. The next change may start only after that record
-is committed and the leader has committed a record of its own epoch, so any two successive majorities overlap. Under
-kraft.version 0, voters come from the configuration and cannot change; the leader only collects the details that voters
-report, which the upgrade to kraft.version 1 needs. Counterparts in Kafka: AddVoterHandler, RemoveVoterHandler,
-UpdateVoterHandler, KRaftVersionUpgrade, DescribeQuorum.
+Each change of the voter set is one VotersRecord, which takes effect as soon as it is appended. Raft is safe only if any
+majority before a change overlaps with any majority after it. To ensure that, the leader starts a change only if:
+
+- the previous change is committed, and
+- the leader has committed a record of its own epoch.
+
+Under kraft.version 0, the voters come from the configuration and cannot change. The leader then only collects the
+details that voters report about themselves, because the upgrade to kraft.version 1 needs them.
+
+Counterparts in Kafka: AddVoterHandler, RemoveVoterHandler, UpdateVoterHandler, KRaftVersionUpgrade, DescribeQuorum.
 """
 
 from __future__ import annotations
@@ -398,9 +403,10 @@ def maybe_update_voter(quorum: Quorum, follower: Follower) -> float | None:
 def maybe_join(quorum: Quorum, follower: Follower) -> float | None:
     """Asks the leader to make this node a voter, if `controller.quorum.auto.join.enable` is set.
 
-    The voter set may already have an entry with this node's id but another directory id, for example from a former
-    disk. This node then first asks the leader to remove that entry. But if the entry belongs to another machine or disk
-    that has replaced this node, no request is sent.
+    The voter set may already have an entry with this node's id but another directory id. There are two cases:
+
+    - The entry is left over, for example from this node's former disk. This node first asks the leader to remove it.
+    - This node was removed from the voter set, and the entry is its replacement. This node sends no request.
     """
     config = quorum.config
     is_due = (

@@ -1,12 +1,14 @@
 """Lets an observer rejoin a quorum whose epoch has decreased because most voters were restored from old disks.
 
-A leader rejects a fetch that has a later epoch than its own. A rejected voter then starts an election, but an observer
-would wait silently until the quorum happens to pass its epoch. So the observer sends its epoch in a tagged field, and
-the leader moves to that epoch, which Raft always allows. The next leader compares the two logs as usual
-(`committed_records.py`).
+After such a restore, an observer may know epoch 20 while the new leader is in epoch 12. The leader rejects the
+observer's fetches, because their epoch is later than its own. A voter in this situation would start an election. An
+observer cannot, and would wait silently until the quorum happens to reach epoch 20.
 
-If no disk was restored, this does no harm. An observer learns its epochs from voters, so without a restore, a later
-epoch means that the leader has already been replaced.
+So the observer sends its epoch in a tagged field. The leader steps down and moves to that epoch, which Raft always
+allows. The next leader accepts the observer's fetches, and the two logs are compared as usual (`committed_records.py`).
+
+This does no harm if no disk was restored. An observer learns its epochs from voters, so a later epoch then means that
+the leader has already been replaced.
 
 Observers that run Apache Kafka or an earlier release do not send the field, and so keep waiting. That is safer for
 them, because they would otherwise truncate their log to follow the diverged leader.

@@ -1,14 +1,15 @@
 """Stops a node that wrongly believes it is the only voter.
 
-This happens if the node's disk is restored from a time before the quorum grew. A sole voter needs no votes and may know
-no other node's address, so it would never notice by itself.
+Suppose that a quorum grows from one voter to three, and the first voter's disk is then restored from before that
+change. The restored node takes itself for the only voter. It needs no votes and may know no other node's address, so it
+would never notice its mistake.
 
-Each voter therefore adds two things to its requests: its committed voter set, and a log offset at which that set
-applies. A sole voter compares this offset with the offset at which it became the only voter. If the request's offset is
-higher, the quorum has grown since, and the sole voter stops.
+To reveal the mistake, each voter adds two things to its requests: its committed voter set, and a log offset at which
+that set applies. The restored node compares this offset with the offset at which it became the only voter. The
+request's offset is higher, which shows that the quorum has grown since, and the node stops.
 
-A real sole voter is never stopped. A voter that was removed sends a lower offset, and a voter that is still being added
-is not yet in a committed set. Apache Kafka has no counterpart.
+A node that really is the only voter is never stopped. A former voter sends an offset from before its own removal, which
+is lower. A voter that is still being added is not yet in a committed set. Apache Kafka has no counterpart.
 """
 
 from __future__ import annotations

@@ -198,9 +198,10 @@ class Quorum:
 
         Every voter may. So may a removed voter, until it knows that its removal is committed.
 
-        The removed voter may be the only node that has the record of its removal. Its log is then the longest, so no
-        other node can win an election. Kafka does not let a removed voter run, so its quorum stays without a leader in
-        that case.
+        Suppose that a leader appends the record that removes itself, and loses the leadership before any other node has
+        fetched that record. The other nodes still count it as a voter and ask for its vote. It refuses, because its log
+        is longer than theirs. If they have no majority without that vote, only the removed voter can win. Kafka does
+        not let a removed voter run, and its quorum stays without a leader in that case.
         """
         if self.lost_end is not None or (not self._may_create_cluster and self.outline.end_offset == 0):
             return False
@@ -509,9 +510,9 @@ class Quorum:
         """Returns when this node should start an election, after the leader's process has died.
 
         All voters notice the death at the same moment. If they all started an election at once, they could split the
-        vote, which costs a whole election timeout. So they start one after another, in the order of their ids. The
-        delay between two voters is long enough to win an election, but short enough that little time is lost if a voter
-        is down.
+        vote, which costs a whole election timeout. So they start one after another, in the order of their ids. Each
+        voter gets enough time to win before the next one starts. That time is still short, because it is wasted if the
+        voter is down.
         """
         own_id = self.config.node_id
         turn = sum(voter_id < own_id for voter_id in self.membership.voters.ids if voter_id != leader_id)

@@ -50,10 +50,10 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 FRESH_MS = 5_000
-"""The time limit for treating fetched records as newly written.
+"""How long after a follower was last caught up the records that it fetches still count as newly written.
 
-Records count as new if they arrive within this time after the follower was last caught up. Their timestamps then
-approximate the leader's clock, and are used to detect clock skew.
+The timestamp of a newly written record is close to the current time on the leader. The follower compares it with its
+own clock to detect clock skew.
 """
 
 
@@ -326,9 +326,10 @@ def _on_duplicate_id(quorum: Quorum, node: Node, epoch: int, error: ErrorCode) -
     There are two possible causes. Another process may be running with the same node id. Or this node was the leader
     before it lost its disk, and no new leader has been elected yet. Kafka exits in both cases.
 
-    If the named leader has sent the response itself, that proves that there are two processes, and DuplicateNodeIdError
-    is raised. Otherwise this node uses the reported epoch in its next fetches, so that the named leader will respond if
-    it exists.
+    This node tells the causes apart by who has responded. If the response comes from the leader itself, a second
+    process with this node's id exists, and DuplicateNodeIdError is raised. A response from any other node proves
+    nothing. This node then puts the reported epoch into its next fetches, so that the leader, if it exists, accepts
+    them and responds.
     """
     config = quorum.config
     if error in (ErrorCode.NONE, ErrorCode.UNKNOWN_SERVER_ERROR):

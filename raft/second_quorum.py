@@ -1,11 +1,12 @@
 """Keeps a newly formatted standalone controller from taking over an existing quorum with the same cluster id.
 
-Suppose that a voter loses its disk, and is formatted with `--standalone` again. It elects itself, with an empty log.
-The other voters still have its address, and if they accepted it as their leader, they would truncate all metadata.
+Suppose that a voter loses its disk, and is formatted with `--standalone` again. This controller now has an empty log
+and a new directory id, and elects itself. The other voters still send requests to its address. If they accepted it as
+their leader, they would truncate all metadata.
 
-So the standalone controller rejects a request if the sender knows the controller's node id with a different directory
-id. The controller neither adopts the sender's epoch nor reveals its own epoch. This needs no stored state, and so works
-across restarts.
+Their requests show that they know the controller's node id with the old directory id. The controller rejects such
+requests, without adopting the sender's epoch or revealing its own. This needs no stored state, and so works across
+restarts.
 """
 
 from __future__ import annotations
@@ -54,12 +55,15 @@ def add_known_voters(quorum: Quorum, request: Message) -> Message:
 
 
 def check_request(quorum: Quorum, request: Message) -> Message | None:
-    """On a node that is its quorum's only voter, checks whether a request comes from another quorum with the same
-    cluster id.
+    """Checks whether a request comes from another quorum with the same cluster id. Only a node that is its own quorum's
+    only voter makes this check.
 
-    That is the case if the sender knows this node's id with a different directory id. If the other quorum has a leader,
-    OutdatedVoterError is raised, which stops this node. If the other quorum has no leader, the result is an error
-    response for the sender. For all other requests, the result is None.
+    A request comes from another quorum if its sender knows this node's id with a different directory id. The outcomes
+    are:
+
+    - The request is not from another quorum: returns None.
+    - The other quorum's leader announces itself (BeginQuorumEpoch): raises OutdatedVoterError, which stops this node.
+    - Any other request from the other quorum: returns the error response to send.
     """
     if not quorum.is_only_voter or not isinstance(request, _Request):
         return None

@@ -1,10 +1,11 @@
 """Group commit for the metadata log: one fsync runs at a time, and covers everything appended before it began.
 
-A sync starts immediately if none is running, and otherwise when the running one ends. Appends that arrive meanwhile
-share the next sync, so a busy leader batches them naturally, and an idle leader responds after a single sync. Kafka
-instead waits `append.linger.ms` (25) for more appends; Barnabas waits only if that setting is explicitly set above 0.
-Records that no request waits for do not trigger a sync: they are covered by the next sync, which starts after a few
-seconds at the latest. Counterpart in Kafka: BatchAccumulator.
+If no sync is running, an append starts one immediately, so an idle leader responds after a single sync. If a sync is
+running, all appends that arrive meanwhile share the next sync, so a busy leader batches them without any timer. Kafka
+instead waits `append.linger.ms` (25) for more appends. Barnabas waits only if that setting is explicitly set above 0.
+
+An append does not start a sync if no request is waiting for its records. Those records become durable with the next
+sync, which starts after a few seconds at the latest. Counterpart in Kafka: BatchAccumulator.
 """
 
 from __future__ import annotations
@@ -45,8 +46,9 @@ class LogSyncer:
         self.truncations = 0
         """The number of times that the log has been truncated.
 
-        A change in this count shows that a truncation happened during a sync. Records that were appended after that
-        truncation are not synced, even if their offsets are below the sync's end offset.
+        Each sync remembers this count when it begins, so that a truncation during the sync can be detected. After such
+        a truncation, new records may reuse offsets that the sync was meant to cover. Those records must not count as
+        synced.
         """
         self.awaited_offset = 0
         """The end offset of the last batch whose sync a request is waiting for."""

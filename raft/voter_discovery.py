@@ -1,13 +1,15 @@
 """Finds voters whose addresses have changed, through `controller.quorum.bootstrap.servers`.
 
-Voters call each other at the addresses in the log, and only a leader can update those. So a quorum whose majority has
-moved would never elect a leader. A voter that cannot deliver a Vote therefore sends a probe to each bootstrap server: a
-Vote without partitions, with its own key and address in a tagged field. The response carries the receiver's key and
-address. Both sides learn an address, so it is enough if one of two voters has the other among its bootstrap servers.
+Voters contact each other at the addresses in the metadata log, and only a leader can update those addresses. If most
+voters move at once, they cannot reach each other to elect that leader.
 
-This changes only where requests go. A Vote still names the cluster, node and directory that it is meant for, and every
-other receiver refuses it, so a wrong address cannot yield a second vote. Apache Kafka has no counterpart, and responds
-to a probe with INVALID_REQUEST.
+So when a voter cannot deliver a Vote request, it sends a *probe* to each bootstrap server. A probe is a Vote request
+without partitions, with the sender's replica key and address in a tagged field. The response has the receiver's key and
+address. Both voters learn each other's address, so it is enough if one of them lists the other as a bootstrap server.
+
+A wrong address cannot make one node's vote count twice. A real Vote request still names the cluster, node and directory
+that it is meant for, and any other receiver rejects it. Apache Kafka has no counterpart, and responds to a probe with
+INVALID_REQUEST.
 """
 
 from __future__ import annotations

@@ -1,9 +1,12 @@
 """Replica keys, endpoints, voter sets, and the history of the voter set along the log.
 
-This module has only the data types; `membership.py` decides about changes. A voter set takes effect when its record is
-appended, committed or not (Raft's single-server change), so the history extends to the log end and is truncated with
-the log. Counterparts in Kafka: ReplicaKey, Endpoints, VoterSet, VoterSetHistory, KRaftControlRecordStateMachine
-(KIP-595, KIP-853).
+This module has only the data types; `membership.py` decides about changes.
+
+A voter set takes effect as soon as its record is appended, even before it is committed (Raft's single-server change).
+So the history includes uncommitted voter sets, and must be truncated whenever the log is truncated.
+
+Counterparts in Kafka: ReplicaKey, Endpoints, VoterSet, VoterSetHistory, KRaftControlRecordStateMachine (KIP-595,
+KIP-853).
 """
 
 from __future__ import annotations
