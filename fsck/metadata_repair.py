@@ -5,9 +5,11 @@
     the node is the only controller        the readable records become a new snapshot, where the log starts
     there are other controllers            no repair: a quorum must not forget committed records
 
-A new snapshot also includes topics that are known only from their folders. Their settings are lost, so they retain all
-records until reconfigured. Other topics may have lost settings too, so the snapshot pauses retention for the whole
-cluster. broker/metadata/raft_log.py describes the metadata log's files.
+The third case can lose metadata. If a topic's records in the metadata log are lost but its folders exist, the new
+snapshot recreates the topic. Its settings are unknown, so it keeps all its data until it is reconfigured. Other topics
+may have lost their retention settings too, so the snapshot also pauses retention for the whole cluster.
+
+broker/metadata/raft_log.py describes the metadata log's files.
 """
 
 from __future__ import annotations
@@ -240,11 +242,11 @@ class _Planner:
         return [*steps, MetadataStep(self._files, self._directory, names, text, now_ms=self._now_ms)], []
 
     def _needless(self) -> list[str] | None:
-        """Returns the files to delete, if deleting them is enough to repair the metadata log. Returns None if deleting
-        files would lose metadata.
+        """Returns the files whose deletion repairs the metadata log, or None if deleting files would lose metadata.
 
-        Deleting is enough if a valid snapshot covers all the damage. The result then has the damaged snapshots, and
-        every segment and snapshot up to the last damaged segment.
+        Damaged files can be deleted if a valid snapshot already has their content. The result lists the damaged
+        snapshots. If a segment is damaged, the log must start after that segment. So the result also lists that
+        segment, all earlier segments, and the snapshots from before the new start.
         """
         metadata = self._metadata
         if metadata.is_beginning_lost or metadata.left_out or metadata.lacks_committed_end:
@@ -387,10 +389,10 @@ class _Planner:
         return any(name.topic == REMOTE_LOG_METADATA_TOPIC for each in self._reports.values() for name in each.logs)
 
     def _tiered_topics(self) -> set[str]:
-        """Returns the topics whose logs show that they use tiered storage. This is needed if the topics' settings are
-        lost.
+        """Returns the topics that use tiered storage.
 
-        The sign is that both the log start offset and the leader epoch checkpoint begin before the first local segment.
+        The topics' settings may be lost, so this method judges by the logs. If a log's oldest records are only in
+        tiered storage, its log start offset and its leader epoch checkpoint both begin before its first local segment.
         """
         topics = set()
         has_tiering = self._has_tiering()

@@ -1,8 +1,8 @@
 """Finds lost segments by comparing each log with the log directory's manifest, a file that lists the segments of all
 logs (storage/manifest.py).
 
-Some losses leave no other trace. A repair removes the log from the manifest, so these losses must be found before the
-repair, or they would never be reported.
+For some lost segments, the manifest is the only sign that they ever existed. Repairing a log removes the log's entry
+from the manifest. So this check must run before the repair, or those losses would never be reported.
 """
 
 from __future__ import annotations
@@ -33,11 +33,12 @@ def compare_manifest(
     broker_epochs: Collection[int],
     findings: Findings,
 ) -> dict[TopicPartition, LogReport]:
-    """Reports segments that the directory's manifest file lists but that are lost. Returns `logs` with these losses
-    added.
+    """Reports the segments that are listed in the directory's manifest file, but are missing or cut short. Returns a
+    copy of `logs` with these losses added.
 
-    An outdated manifest is ignored. To recognize it, the manifest's broker epoch is compared with `broker_epochs`, the
-    latest epochs of all brokers. Pass an empty collection if those epochs are unknown.
+    The manifest is ignored if it is outdated, which its broker epoch shows. After a clean shutdown, that epoch must
+    match the clean shutdown file. Otherwise it must be among `broker_epochs`, the latest epochs of all brokers. Pass an
+    empty collection if those epochs are unknown.
     """
     found = dict(logs)
     with suppress(OSError):  # The other checks report files that cannot be read.

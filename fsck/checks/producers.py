@@ -1,11 +1,11 @@
 """Verifies a log's producer snapshots and aborted transactions against its batches.
 
-The batches are replayed as in log recovery. At each snapshot, the replayed state must equal the snapshot. The replay
-then continues from the snapshot's state. This way, one wrong file causes only one finding, and the check holds no more
-producers in memory than the node did.
+The check replays the batches as log recovery does. When it reaches the offset of a snapshot, it compares the replayed
+producer state with the snapshot. If they match, the replay continues from the snapshot's state, so that the check holds
+no more producers in memory than the node did. A wrong snapshot is not adopted, so it causes only one finding.
 
-Compaction removes batches, and retention removes the start of the log. So where offsets are missing, a difference is
-reported only if removed batches cannot explain it.
+Compaction and retention may have removed batches that a snapshot still reflects. So where offsets are missing, a
+difference is reported only if removed batches cannot explain it.
 """
 
 from __future__ import annotations

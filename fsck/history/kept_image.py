@@ -1,10 +1,12 @@
 """Builds the metadata with which a cluster continues after `keep-history` has chosen one of the cluster's diverged
 metadata logs.
 
-The metadata looks like that of a cluster after a power failure. Each partition has no leader, and waits for the one
-replica whose log is kept, called its *source*. The controller therefore records the election of that replica as a
-possible loss of records. That in turn makes the coordinators adjust committed offsets and transactions to the logs that
-really exist.
+For each partition, the log of one replica is kept. That replica is called the partition's *source*. The source may lack
+records that the discarded history had, so committed offsets and transactions may refer to records that are gone.
+
+Barnabas already handles this problem after a power failure, so the new metadata imitates one: each partition has no
+leader, and waits for its source. When the controller elects the source, it notes a possible loss of records. The
+coordinators then adjust committed offsets and transactions to the records that really exist.
 """
 
 from __future__ import annotations

@@ -198,10 +198,10 @@ def _check_can_import(facts: NodeFacts, side: Sequence[int], imported: HistoryEx
 
 
 def _rank_node(facts: NodeFacts) -> int:
-    """Returns this node's position in a list that has the sorted voter ids first, and then the sorted ids of the other
-    brokers.
+    """Returns a number that distinguishes this node from the other nodes in its metadata.
 
-    So no two nodes with the same metadata get the same number.
+    The number is the node's position in a list of all nodes: first the voters, and then the other brokers, each sorted
+    by id.
     """
     others = {facts.node_id, *facts.image.cluster.brokers} - set(facts.voter_ids)
     return [*sorted(facts.voter_ids), *sorted(others)].index(facts.node_id)

@@ -68,8 +68,8 @@ def _keep(files: Files, facts: NodeFacts, plan: KeepPlan, stray_name: str, now_m
 def _export(files: Files, facts: NodeFacts, plan: KeepPlan, stray_name: str, now_ms: int) -> None:
     """Exports this node's metadata to a file, which the operator must take to a voter. Moves the metadata log aside.
 
-    The node later fetches the metadata back from the quorum. So the node cannot finish starting until a voter has
-    imported the file.
+    The node then has no metadata log, and must fetch the metadata from the quorum when it starts. So it cannot finish
+    starting until a voter has imported the file.
     """
     voters = facts.membership.voters
     export = HistoryExport(

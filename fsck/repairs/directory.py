@@ -4,8 +4,9 @@
     steps   duplicate logs, future replicas, each damaged log, meta.properties
     end     update the checkpoints from the logs, and restore the clean shutdown file
 
-A log that has lost a batch is not repaired if other brokers have replicas. If the repaired replica became the leader,
-the followers would lose that batch too. The log must be copied from the other replicas instead.
+If a log has lost a batch and other brokers have replicas of the partition, the log is not repaired. A repair would
+leave a valid log without that batch. If this replica later became the leader, the followers would lose the batch too.
+The log must be copied from the other replicas instead.
 """
 
 from __future__ import annotations

@@ -1,10 +1,14 @@
 """Repairs one log: rewrites its damaged segments, then runs crash recovery on the whole log.
 
-The order of the steps makes an interruption harmless. First the segments are replaced one by one, atomically and
-without their indexes. The log keeps its recovery point meanwhile, because a node that starts would otherwise mistake
-the remaining damage for a torn write, and cut the log off there. Then the recovery point is removed. That makes
-recovery scan the whole log and rebuild its other files, either in this repair or, after an interruption, in the next
-repair or start.
+The order of the steps makes an interruption harmless:
+
+1. Each damaged segment is replaced atomically, and its indexes are deleted.
+2. The log's recovery point is removed from the checkpoint file.
+3. Crash recovery runs. Without a recovery point, it scans the whole log and rebuilds the indexes and other files. If
+   the repair is interrupted here, the next repair or the node's next start does this step.
+
+Step 2 must not come first. If the node were started without a recovery point while a segment is still damaged, it would
+mistake the damage for a torn write, and truncate the log there.
 """
 
 from __future__ import annotations

@@ -85,10 +85,11 @@ class LogPlan(NamedTuple):
     end_offset: int
     """The log end offset before the damage. The repair must restore it, so that no offset is assigned twice."""
     overlapped: Sequence[LostRange]
-    """The offsets that are lost because two segments overlap, and only the dropped segment has batches for them.
+    """The offsets that are lost because a segment is dropped for overlapping with another segment.
 
-    These batches are not copied into the kept segment. Compaction may have removed them from the kept segment on
-    purpose, so copying them could bring back deleted keys.
+    The dropped segment has batches at these offsets, and the kept segment has none. The batches are not copied over,
+    because compaction may have removed them from the kept segment on purpose. Copying them could bring back deleted
+    keys.
     """
 
     @property
@@ -132,10 +133,12 @@ def plan_salvage(
 ) -> LogPlan:
     """Plans which batches of a damaged log to keep.
 
-    `end_offset` is a lower bound for the log end offset, if one is known. `is_end_exact` says that `end_offset` is the
-    exact log end offset. `start_offset` is used only if the log has no files left. `incomplete` holds the base offsets
-    of the segments that are lost or have lost their end. Pass the leader epochs in `epochs` only if they are known to
-    be right, because any batch that contradicts them is corrected.
+    - `end_offset`: an offset that the log is known to have reached, if any.
+    - `is_end_exact`: whether the log ended exactly at `end_offset`.
+    - `start_offset`: the log start offset, which is used only if the log has no files left.
+    - `incomplete`: the base offsets of the segments that are missing or cut short.
+    - `epochs`: the log's leader epochs. Pass them only if they are known to be right, because any batch that
+      contradicts them is corrected.
     """
     return _Salvage(
         files, directory, end_offset, incomplete, epochs, is_end_exact=is_end_exact, start_offset=start_offset
@@ -366,10 +369,11 @@ def _read_intact_batch(file: File, broken: DamagedRange) -> RecordBatch | None:
 def _restore_batch(
     file: File, broken: DamagedRange, first_offset: int, following: int | None, has_copy: Callable[[RecordBatch], bool]
 ) -> tuple[RecordBatch | None, bool]:
-    """Tries to recover a batch from a damaged byte range. This works if only the fields outside its CRC are damaged.
+    """Tries to recover a batch from a damaged byte range. This works if the damage is limited to the header fields that
+    the batch's CRC does not cover.
 
-    Returns a pair. The first item is the corrected batch, or None. The second item is False if the range only repeats
-    earlier offsets, so that dropping the range loses nothing.
+    Returns (the corrected batch or None, whether the range may hold new records). The second item is False if the range
+    only repeats earlier offsets, so that dropping the range loses nothing.
     """
     batch = _read_intact_batch(file, broken)
     if batch is None:
