@@ -2,8 +2,9 @@
 
     resource type -> literal or prefixed -> name -> (principal, host) -> ACLs
 
-A check takes a few lookups, regardless of the number of ACLs. It looks up the resource's name, `*`, and each prefix of
-the name that has the same length as some prefixed pattern. A deny ACL overrides all allow ACLs.
+A check takes a few dictionary lookups, regardless of the number of ACLs. For literal ACLs, it looks up the resource's
+name and `*`. For prefixed ACLs, it tries only the prefix lengths that are in use. For example, if all prefixes have 3
+or 5 characters, the topic `orders` needs the lookups `ord` and `order`. A deny ACL overrides all allow ACLs.
 
 Counterpart: AclCache, StandardAuthorizerData.findAclRule (with identical results), Authorizer.authorizeByResourceType.
 """

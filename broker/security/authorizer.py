@@ -126,12 +126,12 @@ class Authorizer:
         names: Iterable[str],
         resource: ResourceType = ResourceType.TOPIC,
     ) -> bool:
-        """Whether the operation is allowed on all the named resources. This check is for the fast paths, and neither
-        logs nor updates the metrics.
+        """Whether the operation is allowed on all the named resources. This is the check for the broker's fast paths,
+        and it neither logs nor updates the metrics.
 
-        If the caller serves the request because of this result, it must call `relied_on` to update the metrics. While
-        debug logging is on, the result is always False. The request then takes the general path, which logs that access
-        was allowed.
+        After True, a caller that serves the request must call `relied_on` to update the metrics. After False, the
+        caller leaves the request to the general path, which checks again and logs its decision. While debug logging is
+        on, allowed requests must be logged too, so the result is always False.
         """
         if audit_logger.isEnabledFor(logging.DEBUG):
             return False

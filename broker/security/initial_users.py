@@ -34,8 +34,10 @@ def credential_records(passwords: Mapping[str, str], random: Random) -> Iterator
 
 
 def warn_of_other_passwords(config: NodeConfig, image: MetadataImage) -> None:
-    """Warns if the cluster's SCRAM passwords differ from those in `barnabas.initial.scram.users`. Otherwise an operator
-    who changes a password in the settings would believe that the old password is revoked.
+    """Warns if the cluster's SCRAM passwords differ from those in the setting `barnabas.initial.scram.users`.
+
+    The setting applies only when a cluster is created. An operator who edits a password there later changes nothing,
+    but without this warning would believe that the old password is revoked.
 
     This function hashes each password, so call it off the event loop.
     """

@@ -1,12 +1,18 @@
 """The ACLs that an API requires: the types for the table in `broker.api.api`, and the request-level check.
 
-The ACLs in `RequiredAcls.whole` are checked in order before the handler runs, and one denial fails the whole request.
-`RequiredAcls.each` lists the ACLs that the handler itself checks for each topic, group or other item. A denial by one
-of these ACLs fails only that item. A test verifies that handlers check nothing else.
+An API can require ACLs at two levels:
 
-Brokers themselves need `cluster-action` for requests to each other, and `create` for the internal topics. They need
-`describe` to look up offsets. A broker does that when its replica is behind the leader's log start, and when it
-computes the lag of groups.
+- `RequiredAcls.whole` applies to the whole request. These ACLs are checked in order before the handler runs, and one
+  denial fails the request.
+- `RequiredAcls.each` applies to each topic, group or other item in the request. The handler checks these ACLs itself,
+  and a denial fails only that item. A test verifies that handlers check no other ACLs.
+
+A broker's own principal needs these operations:
+
+- `cluster-action`, for requests to other brokers.
+- `create`, for the internal topics.
+- `describe`, to look up offsets when the broker computes the lag of groups, or when one of its replicas is behind the
+  leader's log start.
 
 Counterpart: AuthHelper.authorizeClusterOperation, AclEntry.authorizationError.
 """

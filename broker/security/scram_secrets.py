@@ -29,9 +29,9 @@ class ScramSecrets:
     ) -> None:
         """Creates the lookup of SCRAM credentials.
 
-        An unknown user name gets a made-up credential, which hides that the user does not exist. That credential is
-        derived from an existing user's credential. While the cluster has no SCRAM users, it is derived from the random
-        seed `pepper` instead.
+        An unknown user name gets a made-up credential, which hides that the user does not exist. The made-up credential
+        is derived from the name and from a secret. The secret is an existing user's server key, or the random bytes in
+        `pepper` if the cluster has no SCRAM users.
         """
         self._image = image
         self._now_ms = now_ms

@@ -174,13 +174,15 @@ def check_inter_broker(old: TlsState, new: TlsState) -> None:
 
 
 def check_to_controllers(old: TlsState, new: TlsState) -> None:
-    """Raises CredentialsError if the new TLS state would stop this node from connecting to the controllers.
+    """Raises CredentialsError if this node could no longer connect to the controllers after switching from the `old` to
+    the `new` key and trust stores.
 
-    Without this check, open connections would hide the problem until the next controller election.
+    Without this check, the problem would go unnoticed until the next controller election, because open connections keep
+    working.
 
-    The controllers' key and trust stores are not known here, so the check assumes that they equal this node's `old`
-    stores. If two nodes with the `old` stores could not connect to each other, that assumption must be wrong, and the
-    check is skipped.
+    The controllers' own stores are not known here. The check assumes that they are the same as `old`, and tries a
+    handshake between `old` and `new`. If even a handshake between `old` and `old` fails, the controllers must have
+    other stores, and the check is skipped.
     """
     if not _handshake_problem(old, old) and (problem := _handshake_problem(old, new)):
         raise CredentialsError(

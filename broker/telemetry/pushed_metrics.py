@@ -1,9 +1,12 @@
 """Stores the metrics that clients push, for the Prometheus page.
 
-A series expires after its client has been silent for three push intervals, so the last values of a stopped client can
-still be scraped. Clients choose the metric names, so each name is sanitized and gets the prefix `kafka_client_`. None
-of the node's own metrics has that prefix. Memory is bounded: points that do not fit are dropped and counted. This
-module does no I/O, apart from reading the clock. Counterpart: a ClientTelemetryReceiver.
+- A series is kept until its client has been silent for three push intervals. Prometheus can therefore still scrape the
+  last values of a client that has just stopped.
+- Clients choose the metric names, and must not be able to imitate the node's own metrics. So each name is sanitized and
+  gets the prefix `kafka_client_`, which none of the node's own metrics has.
+- Memory is bounded: data points that do not fit are dropped and counted.
+
+This module does no I/O, apart from reading the clock. Counterpart: a ClientTelemetryReceiver.
 """
 
 from __future__ import annotations

@@ -1,12 +1,15 @@
 """Client metrics subscriptions: which clients push which metrics, and how often (KIP-714).
 
-An operator subscribes to metrics by name and selects clients (`kafka-client-metrics.sh`). A client fetches its
-subscription and pushes until it is told that the subscription has changed. Requests that come too often are rejected.
-Only a client's first push may come early, because clients randomize its time.
+An operator creates a subscription with `kafka-client-metrics.sh`. The subscription names metrics and a push interval,
+and selects clients. It reaches this module through the cluster's metadata.
 
-The broker assigns each client an instance id. The number of instances is limited, and each instance expires after three
-push intervals without a request. Subscriptions arrive through metadata publishing. This module does no I/O, apart from
-reading the clock. Counterpart: ClientMetricsManager, ClientMetricsInstance.
+A client fetches its subscription, and the broker assigns it an instance id. The client then pushes its metrics once per
+interval, until the broker tells it that the subscription has changed. A request that comes too early is rejected. The
+first push may come at any time, because clients randomize its delay.
+
+The broker remembers a limited number of client instances, and forgets an instance after three push intervals without a
+request. This module does no I/O, apart from reading the clock. Counterpart: ClientMetricsManager,
+ClientMetricsInstance.
 """
 
 from __future__ import annotations

@@ -1,9 +1,11 @@
 """Client quotas: each client's recent usage and its throttle time (KIP-13, KIP-124, KIP-599).
 
-There are separate quotas for produced bytes, fetched bytes, request time and controller mutations. Usage is tracked for
-a quota only while the quota has at least one limit. The usage of all clients is then tracked, so that the metrics show
-it. Untrusted clients choose their own ids, so the number of entries is limited and the least recently used entry is
-evicted.
+There are four types of quota: produced bytes, fetched bytes, request time and controller mutations. As long as no limit
+of a type is configured, no usage of that type is tracked. Once there is a limit, the usage of all clients is tracked,
+even of clients without a limit, so that the metrics show it.
+
+An untrusted client could invent any number of client ids. So only a limited number of clients is tracked, and the least
+recently active client is evicted first.
 
 This module does no I/O, apart from reading the clock. Counterpart: ClientQuotaManager, ClientRequestQuotaManager,
 ControllerMutationQuotaManager, ClientQuotaMetadataManager.

@@ -1,8 +1,10 @@
 """Quota arithmetic in whole milliseconds: usage rates and throttle times.
 
-A client's average rate matches its quota if its requests are small compared with the quota. Two effects are the same as
-in Apache Kafka. A consumer that fetches a full second's quota per request stays 10 % below the quota. A consumer whose
-next batch is larger than the quota of all sample windows together never receives that batch.
+A throttled client achieves its quota on average, as long as its requests are small compared with the quota. Large
+requests have two effects, both as in Apache Kafka:
+
+- A consumer that fetches a full second's quota in each request stays 10 % below its quota.
+- A consumer never receives a batch that is larger than its quota for all sample windows together.
 
 This module reads no clock: the caller passes the time. Counterpart: Rate, TokenBucket, Avg, QuotaUtils.throttleTime.
 """
