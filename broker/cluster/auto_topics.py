@@ -58,13 +58,13 @@ class InternalTopic(NamedTuple):
 def plan_internal_topic(name: str, config: NodeConfig, registered_brokers: int | None) -> InternalTopic:
     """Returns the settings with which an internal topic is created.
 
+    By default, Kafka's internal topics need three brokers. Operators of smaller clusters lower
+    `offsets.topic.replication.factor`, but often forget the other internal topics. On Kafka, transactions or share
+    groups then wait forever. Here such a topic gets the replication factor of the offsets topic, if its own replication
+    is not configured and there are too few brokers for the default.
+
     `registered_brokers` is the number of brokers, or None while it is unknown. It includes fenced brokers, so that an
     outage never lowers a replication factor.
-
-    Kafka's default replication factors need three brokers. The configuration of a small cluster lowers
-    `offsets.topic.replication.factor`, but often forgets the other internal topics. On Kafka, transactions or share
-    groups then wait forever. Here, if there are too few brokers for a topic's default, the topic gets the replication
-    factor of the offsets topic.
     """
     topic = _configured_topic(name, config)
     if name == GROUP_METADATA_TOPIC or registered_brokers is None:

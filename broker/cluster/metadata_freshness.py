@@ -1,11 +1,16 @@
-"""Checks that this node's metadata is up to date. A node in a network partition cannot tell from its own state, because
-it never hears that a new leader was elected.
+"""Checks that this node's metadata is up to date.
 
-The check makes the active controller commit a record, by requesting a block of producer ids that is never used. Once
-that record has arrived on this node, all earlier records have arrived too. The check fails if the controller has lost
-its leadership, because it then commits nothing. It also fails if this broker has been replaced, because the controller
-then rejects the request. The request needs no ACL beyond those that nodes have anyway. Concurrent callers share one
-request, and requests are rate-limited. Apache Kafka has no counterpart: its brokers trust their metadata.
+A node cannot tell this from its own state. In a network partition, for example, it never hears that a new leader was
+elected. So the check makes the active controller commit a new record, and waits until that record arrives on this node.
+By then, all earlier records have arrived too.
+
+To get a record committed, the broker requests a block of producer ids, which it never uses. This request needs no ACL
+beyond those that nodes have anyway. Concurrent callers share one request, and requests are rate-limited.
+
+The check fails if the controller has lost its leadership, because that controller can commit nothing. It also fails if
+another process has taken over this broker's id, because the controller then rejects the request.
+
+Apache Kafka has no counterpart: its brokers trust their metadata.
 """
 
 from __future__ import annotations

@@ -101,10 +101,13 @@ class BrokerLifecycle:
         health_report: Callable[[], HealthReport | None],
         stored_registration: Callable[[], BrokerRegistration | None],
     ) -> None:
-        """Creates the lifecycle of a broker that has not registered yet. `metadata_offset` returns the last metadata
-        offset that this node has published. `on_directory_unreported` is called if a failed directory cannot be
-        reported to the controller in time. `cordoned_directories` is reported once the metadata.version supports it.
-        `stored_registration` returns this broker's registration in the metadata, even if it is not published yet.
+        """Creates the lifecycle of a broker that has not registered yet.
+
+        - `metadata_offset` returns the last metadata offset that this node has published.
+        - `on_directory_unreported` is called if a failed directory cannot be reported to the controller in time.
+        - `cordoned_directories` returns the directories that take no new replicas. Heartbeats report them once the
+          metadata.version supports that.
+        - `stored_registration` returns this broker's registration in the metadata, even if it is not published yet.
         """
         self._identity = identity
         self._channel = channel

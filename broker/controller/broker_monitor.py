@@ -1,16 +1,20 @@
 """Detects a dead broker process immediately, without waiting for its session to expire.
 
-When a broker's last heartbeat connection breaks, the controller connects to the broker's listener. A newly active
-controller does the same for every broker. A refused connection means that the process is gone, and the broker is fenced
-now, unless it has sent a heartbeat meanwhile. A hung or unreachable broker does not refuse the connection, and so is
-fenced only when its session expires. The kernel closes a dead process's sockets one by one, so the controller tries
-several times.
+When a process dies, its connections break and its ports refuse new ones. So when a broker's last heartbeat connection
+breaks, the controller connects to the broker's listener as a test. A newly active controller tests every unfenced
+broker. If the connection is refused, and no heartbeat has arrived meanwhile, the broker is fenced at once. The test is
+repeated a few times, because the kernel closes a dead process's sockets one by one.
 
-A refusal counts only if this node has connected to that listener before. Otherwise the cause may be a firewall, an
-advertised `localhost` that belongs to another machine, or a new broker that does not listen yet. So every controller,
-active or not, connects to each broker once as soon as it is unfenced. A broker that was never reached is also fenced
-only when its session expires. But once its heartbeat connection is gone, a new process with the same log directories
-may replace it immediately.
+A connection can also be refused although the broker is alive. The cause may be a firewall, an advertised `localhost`
+that belongs to another machine, or a new broker that does not listen yet. So a refusal counts only if this node has
+reached the same listener before. To prepare for that, every controller, active or not, connects to each broker once
+when the broker is unfenced.
+
+Two kinds of broker are still fenced only when their session expires:
+
+- A hung or unreachable broker, because it does not refuse connections.
+- A broker that this node has never reached. But once its heartbeat connection is gone, a new process with the same log
+  directories may replace it immediately.
 
 Apache Kafka has no counterpart: it notices a killed broker only after `broker.session.timeout.ms`.
 """

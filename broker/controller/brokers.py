@@ -1,10 +1,14 @@
 """The controller's side of the broker lifecycle: registration, heartbeats, fencing, controlled shutdown, and removal.
 
-A broker that registers is fenced at first. Once its heartbeats show that it has replayed its own registration it is
-unfenced, and leaderless partitions that it may lead get a leader. It is fenced again when its session ends, or, in a
-controlled shutdown, after its leaderships have moved. When a restarted broker registers, the controller first removes
-its previous incarnation from the ISRs, where possible. The registration record comes last, so the broker can simply ask
-again if the controller fails halfway.
+1. A broker registers, and is fenced at first.
+2. Its heartbeats show that it has replayed its own registration. The controller unfences it, and elects it for the
+   leaderless partitions that it may lead.
+3. The broker is fenced again when its session ends. In a controlled shutdown, it is fenced after its leaderships have
+   moved.
+
+When a restarted broker registers, the ISRs may still list it from before the restart. The controller first removes it
+from these ISRs where possible, and writes the registration record last. If the controller fails halfway, the broker is
+not registered yet, and simply repeats its request.
 
 Counterpart: ClusterControlManager, and the broker parts of ReplicationControlManager (KIP-631, KIP-841, KIP-858,
 KIP-966).
@@ -238,8 +242,8 @@ def _previous_incarnation_records(
 def _is_of_restore(registration: BrokerRegistration) -> bool:
     """Whether this registration was written by `barnabas restore` rather than by a running broker.
 
-    True does not mean that the broker which now registers has the restored data. The operator may have formatted a new
-    voter with the same directory id. Only the broker's clean shutdown file proves that it has the data.
+    A broker that takes over such a registration does not necessarily have the restored data. The operator may have
+    formatted an empty voter with the same directory id. Only a clean shutdown file proves that the broker has the data.
     """
     return not registration.listeners
 

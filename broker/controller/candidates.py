@@ -4,9 +4,10 @@ election.
 When a replica restarts after an unclean shutdown, Kafka drops it from the eligible leader replicas. In Barnabas the
 replica becomes a *candidate* instead, and stays one until the partition acknowledges another record.
 
-If a candidate's log is known to be intact, the candidate is stored with its broker's current epoch. The controller
-updates the stored epoch at each restart that keeps the log intact. A controller that does not track candidates leaves
-the old epoch in place, so the log then no longer counts as intact.
+Each candidate is stored with a broker epoch. Its log counts as intact only while that epoch equals the broker's current
+epoch. Every restart gives the broker a new epoch, and the controller updates the stored epoch only if the log has
+survived the restart intact. This is also safe if a controller that does not track candidates handles the restart: the
+stored epoch then stays old, and the log no longer counts as intact.
 """
 
 from __future__ import annotations

@@ -88,8 +88,9 @@ class NodeConfigRules:
         """Returns the value that a topic or broker inherits if it does not set `key` itself. None means the built-in
         default.
 
-        The controller cannot read the properties file of another broker. A broker therefore adds the values from its
-        own file to a configuration change before forwarding the change
+        The value may come from a properties file, but the controller can read only its own node's file. For another
+        broker, the result therefore ignores that broker's file. If an APPEND or SUBTRACT needs a list from the file,
+        the broker computes the new list itself before it forwards the request
         (`broker/api/handlers/incremental_alter_configs.py`).
         """
         if resource.type == ResourceType.TOPIC:

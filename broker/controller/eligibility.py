@@ -1,12 +1,15 @@
 """Keeps the eligible leader replicas (ELR) correct when min.insync.replicas or the ELR feature changes.
 
-A leader acknowledges no records while its ISR is smaller than min.insync.replicas. A replica that leaves such an ISR
-therefore still has all acknowledged records, which is what makes it eligible. So the controller and the leader must
-agree on that minimum. Apache Kafka empties all ELRs when it changes, which leaves a partition whose replicas are all
-down without any replica to elect. Here an ELR stays as long as it is correct.
+A leader acknowledges no records while its ISR is smaller than min.insync.replicas. If a replica leaves the ISR and the
+ISR is then that small, the replica misses no acknowledged record. That makes it eligible to lead.
 
-New clusters have this feature, and `barnabas cluster upgrade` enables it in older ones. With it, `min.insync.replicas`
-is part of the cluster's metadata: a broker ignores the value in its own file, and warns if it differs.
+This reasoning holds only if the controller and the leader use the same minimum. So with the ELR feature, the minimum is
+part of the cluster's metadata. A broker ignores the value in its own properties file, and warns if that value differs.
+
+When the minimum changes, Apache Kafka empties all ELRs. A partition whose replicas are all down then has no replica
+left to elect. Here an ELR is kept for as long as it is correct.
+
+New clusters have the ELR feature, and `barnabas cluster upgrade` enables it in older ones.
 """
 
 from __future__ import annotations
@@ -34,13 +37,15 @@ Response = TypeVar("Response")
 def add_min_isr_changes(view: ControllerView, result: ControllerResult[Response]) -> Steps[ControllerResult[Response]]:
     """Adds to `result` the partition records that a change of min.insync.replicas or of the ELR feature requires.
 
-    First, a partition's eligible leader replicas (ELR) are cleared if its ISR meets the old or the new minimum. With an
-    ISR of that size, the leader may acknowledge records that the replicas in the ELR lack.
+    For each partition whose minimum changes:
 
-    Second, if the minimum rises, the partition epoch is bumped. This keeps the leader from changing the ISR until it
-    has read the new minimum.
+    - The eligible leader replicas (ELR) are cleared if the ISR meets the old or the new minimum. With an ISR of that
+      size, the leader may acknowledge records that the replicas in the ELR lack.
+    - The partition epoch is bumped if the minimum rises. The leader then cannot change the ISR until it has read the
+      new minimum.
 
-    The order of the records is safe even if they are split into several batches.
+    The ELRs are cleared before the records of `result`, and the epochs are bumped after them. This order is safe even
+    if the records are split into several batches.
     """
     if not any(_affects_min_isr(record) for record, _ in result.records):
         return result
@@ -83,11 +88,12 @@ def remove_stale_replicas(view: ControllerView) -> Steps[list[VersionedRecord]]:
     """Returns records that remove possibly incomplete replicas from the eligible leader replicas (ELR) of all
     partitions. Runs when this controller becomes active.
 
-    Apache Kafka and earlier Barnabas releases can leave such a replica in the ELR. One reassignment removes the replica
-    from the partition, but not from the ELR. A second reassignment adds it back, with an empty log.
+    Apache Kafka and earlier Barnabas releases can leave such a replica in the ELR. First a reassignment removes the
+    replica from the partition, but not from the ELR. Then a second reassignment adds the replica back. It now has an
+    empty log, and is still listed as eligible.
 
-    The metadata does not distinguish this from a new replica that really was in sync. So every replica that a
-    reassignment is still adding is removed from the ELR, unless it was the partition's last leader.
+    In the metadata, this looks the same as a newly added replica that caught up and then became eligible. So every
+    replica that a reassignment is still adding is removed from the ELR, unless it was the partition's last leader.
     """
     records: list[VersionedRecord] = []
     for topic, index, partition in (yield from concerned_partitions(view.image, lambda each: bool(each.elr))):

@@ -1,11 +1,14 @@
 """Moves a stopping broker's leaderships away a few at a time, before its controlled shutdown begins.
 
-If hundreds of leaderships move at once, all their clients authenticate with the new leaders at the same moment, which
-delays writes. Each step is an ordinary election among in-sync replicas: the broker stays active and in every ISR
-meanwhile. The controlled shutdown then moves the rest, as it does for a broker with few leaderships.
+Apache Kafka moves all leaderships at once. With hundreds of partitions, all their clients then authenticate with the
+new leaders at the same moment, which delays writes.
 
-Heartbeats trigger the steps; a stopping broker sends one every 50 ms. The schedule is kept only in memory, so a new
-controller starts it over. Kafka moves all leaderships at once.
+Here the controller moves the leaderships in steps. Each step is a few ordinary elections among in-sync replicas, and
+the stopping broker stays active and in every ISR. The controlled shutdown follows, and moves any leaderships that are
+left. A broker with few leaderships goes straight to the controlled shutdown.
+
+The stopping broker's heartbeats trigger the steps; it sends one every 50 ms. The schedule of the steps is kept only in
+memory, so a new controller starts it over.
 """
 
 from __future__ import annotations

@@ -1,9 +1,13 @@
 """Decides whether a broker is impaired: it sends heartbeats, but its disk hangs or a firewall blocks it.
 
-A broker is declared impaired only if all active brokers send health reports, and the reports point to brokers of
-exactly one machine. So no broker is declared impaired in a cluster with Apache Kafka brokers or older releases, or if
-several machines have the fault. A client port that is unreachable on all brokers is ignored, so that it cannot hide
-another fault. This module does no I/O; `impaired_brokers.py` acts on its result.
+A broker is declared impaired only if two conditions hold:
+
+- Every active broker sends health reports. Apache Kafka brokers and older releases send none, so a cluster with such a
+  broker never has an impaired one.
+- All faults in the reports point to the same machine. As an exception, a client port that is unreachable on every
+  broker is ignored. Otherwise that port would keep a real fault of one machine from being detected.
+
+This module does no I/O; `impaired_brokers.py` acts on its result.
 
 Apache Kafka has no counterpart: there, an impaired broker removes its healthy followers from the ISR, and keeps
 leading.
@@ -164,9 +168,11 @@ def summarize(report: HealthReport, after_ms: int) -> object:
 def can_elect_without(nodes: Set[int], voters: Collection[int], following: Collection[int], reports: Reports) -> bool:
     """Whether the quorum could still elect a leader if the voters in `nodes` took no part.
 
-    An election needs a majority of all `voters`. A voter outside `nodes` counts towards that majority on two
-    conditions. It must be in `following`, the voters that are fetching the metadata log. And no health report may say
-    that the voter's controller listener is unreachable.
+    An election needs a majority of all `voters`. A voter counts towards that majority if:
+
+    - it is not in `nodes`,
+    - it is in `following`, the voters that are fetching the metadata log, and
+    - no broker outside `nodes` reports that the voter's controller listener is unreachable.
     """
     closed = {
         each.node

@@ -97,9 +97,12 @@ def leader_and_isr_records(
 ) -> Steps[list[VersionedRecord]]:
     """Returns the records that update the leaders and ISRs of `partitions` when one broker goes down or comes back.
 
-    The image does not show the broker's new state yet. So `broker_to_add` is treated as alive, and `broker_to_remove`
-    as dead, whatever the image says. A broker that shut down uncleanly may have lost acknowledged records, so it leaves
-    the ELR, too. If `broker_to_remove` has replicas in one of `lost_directories`, those replicas are marked as lost.
+    The metadata image does not show the broker's new state yet. So `broker_to_add` is treated as alive, and
+    `broker_to_remove` as dead, whatever the image says.
+
+    `restart` is set if the broker is registering after a restart. If its shutdown was unclean, it may have lost
+    acknowledged records, and is removed from the eligible leader replicas (ELR) too. Replicas of `broker_to_remove`
+    that are in one of `lost_directories` are marked as lost.
     """
 
     def is_acceptable(broker_id: int) -> bool:
@@ -176,8 +179,10 @@ def impaired_broker_records(
     """Returns records that move an impaired broker's leaderships to replicas that can commit writes.
 
     If the broker cannot even replicate as a follower, it is also removed from each ISR that has enough other replicas.
-    These partitions are added to `left_isrs`. If the broker later rejoins the ISR of a partition in that set, it is not
-    removed again. `others` are the other impaired brokers on the same machine, which must not become leaders.
+    This function adds these partitions to `left_isrs`, and the caller passes the same set again next time. If the
+    broker has meanwhile rejoined such an ISR as a follower, it evidently can replicate that partition, and stays.
+
+    `others` are the other impaired brokers on the same machine, which must not become leaders.
     """
     broker_id = impairment.node
     impaired = {broker_id, *(each.node for each in others)}

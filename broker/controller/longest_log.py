@@ -1,23 +1,26 @@
 """Chooses the leader of a partition that has no eligible replica, from the log ends that its replicas report.
 
-Kafka assumes that replicas fail independently, and elects the last known leader once all have stopped uncleanly. After
-a power failure that may be the shortest log. Here each returning broker reports where its log ends, and the longest log
-leads.
+A power failure can stop all replicas at once, and each may lose a different number of unsynced records. Kafka assumes
+that replicas fail independently. It elects the last known leader, which may now have the shortest log. Here each
+returning broker reports where its log ends, and the broker with the longest log is elected.
 
-The question is how long to wait for brokers that have not returned. That depends on the *members*: the last in-sync
-replicas (ISR) and eligible leader replicas (ELR), which had all acknowledged records when they stopped.
+The question is how long to wait for brokers that have not returned. That depends on which *members* have reported. The
+members are the last in-sync replicas (ISR) and eligible leader replicas (ELR). They had all acknowledged records when
+they stopped.
 
-| the members of the last ISR and ELR                  | election             | records             |
-|------------------------------------------------------|----------------------|---------------------|
-| one that provably lost nothing has reported          | after the short wait | complete            |
-| all have reported                                    | after the short wait | all that a disk has |
-| the last leader has reported, or unclean is allowed  | after the long wait  | unclean             |
-| otherwise                                            | only on request      | unclean             |
+| who has reported                                 | election             | the new leader's log               |
+|--------------------------------------------------|----------------------|------------------------------------|
+| a member that provably lost nothing              | after the short wait | has all acknowledged records       |
+| all members                                      | after the short wait | has all records that survived      |
+| the last leader, or anyone if unclean is allowed | after the long wait  | may lack records that others have  |
+| none of the above                                | only on request      | may lack records that others have  |
 
-A wait ends once every replica has reported.
+The short wait is `SHORT_WAIT_S`. The long wait is configured, and applies only if some member has reported. Both end
+early once every replica has reported.
 
-After a power failure, `broker/node/run_state.py` and `broker/replication/log_reporter.py` supply the evidence.
-`broker/metadata/losses.py` passes a stored loss to the coordinators, which adjust offsets and transactions.
+On each broker, `broker/node/run_state.py` proves which logs lost nothing, and `broker/replication/log_reporter.py`
+reports the log ends. If an election may have lost records, `broker/metadata/losses.py` tells the coordinators, which
+adjust offsets and transactions.
 """
 
 from __future__ import annotations
@@ -117,12 +120,13 @@ def choose_leader(
 def _is_replaceable(broker_id: int, state: ElectionState) -> bool:
     """Whether to leave a replica out of the election, because its log end looks corrupt and another replica can lead.
 
-    A flipped bit in the offset of the last batch can make a log seem the longest. Such damage shows as a gap in the
-    offsets before that batch. The replica is left out only if a former ISR or ELR member without such a gap has an
-    equally complete log.
+    A flipped bit in the offset of a log's last batch can make that log seem the longest. The damage shows as a gap in
+    the offsets before the last batch. A replica with such a gap is left out only if another replica can take its place.
+    That other replica must be a former ISR or ELR member, have no such gap, and have a log that is at least as
+    complete.
 
-    Compaction leaves gaps too, but is not mistaken for damage. Its gaps lie among old records, so no in-sync replica's
-    log ends inside one.
+    Compaction leaves gaps too, but only among old records. An in-sync replica's log always reaches beyond them, so they
+    are not mistaken for damage.
     """
     report = state.reports[broker_id]
     if report.suspect_end == UNKNOWN:
@@ -153,8 +157,9 @@ def _extends(report: LogReport, last_epoch: int, end_offset: int) -> bool:
 def _log_end(report: LogReport, reports: Collection[LogReport]) -> tuple[int, int]:
     """Returns (last leader epoch, end offset) of a reported log, as the key for finding the longest log.
 
-    A log that retention has emptied has no last epoch, and would rank below shorter logs. Such a log is ranked with the
-    highest epoch of the other logs in `reports` that end at or before the same offset.
+    Logs are compared by epoch first. But if retention has deleted all records of a log, the log has no last epoch, and
+    would lose against logs that end earlier. So an empty log borrows an epoch: the highest one among the logs in
+    `reports` that end at or before its own end offset.
     """
     if report.last_epoch != UNKNOWN:
         return report.last_epoch, report.end_offset

@@ -1,19 +1,26 @@
 """Builds a PartitionChangeRecord: one change to a partition's leader, ISR and replicas.
 
-The caller sets the target ISR, replicas and so on; `build` completes a reassignment that has become possible, elects a
-leader where the current one no longer qualifies, keeps the eligible leader replicas, and returns a record of only the
-changed fields, or None. Invariants:
+The caller sets the target ISR, replicas and so on, and calls `build`. That method completes a reassignment if it can,
+and updates the eligible leader replicas (ELR). It elects a new leader if the current one no longer qualifies. It
+returns a record with only the changed fields, or None if nothing changes.
 
-- a new leader comes from the ISR, or from the ELR if the ISR is empty. Any other replica needs an unclean election,
-  which shrinks the ISR to the new leader and marks the partition as recovering;
-- the ELR has only replicas with all acknowledged records: they left the ISR when it was too small to acknowledge more,
-  and have kept their log since;
-- if no replica qualifies, the replicas' logs are compared (longest_log.py). If the winner may lack records, a possible
-  data loss is recorded. If some brokers cannot report their logs, the last known leader is elected once the ISR and the
-  ELR are empty, unless its log has been recreated;
-- a replica on a full disk or a demoted broker is elected only if the partition would otherwise have no leader;
-- the leader epoch grows whenever the leader changes, and when a replica is dropped, so the dropped one is fenced off;
-- without ELR, the last member of the ISR is never removed: only that replica is known to have all acknowledged records.
+The rules for elections:
+
+- A new leader comes from the ISR, or from the ELR if the ISR is empty. Any other replica needs an unclean election,
+  which shrinks the ISR to the new leader and marks the partition as recovering.
+- If no replica qualifies, the one with the longest log is elected (longest_log.py). If that log may lack records, a
+  possible data loss is recorded.
+- Logs cannot be compared if some of the brokers do not support reporting them. Then the last known leader is elected
+  once the ISR and the ELR are empty, unless its log has been recreated.
+- A replica is elected only as a last resort if its disk is full, or if its broker was recently impaired.
+
+Invariants:
+
+- Every replica in the ELR has all acknowledged records. When it left the ISR, the ISR was too small to acknowledge
+  more, and the replica has kept its log since.
+- The leader epoch grows whenever the leader changes. It also grows when a replica is removed, to fence that replica.
+- Without the ELR feature, the last member of the ISR is never removed. Only that replica is known to have all
+  acknowledged records.
 
 Counterpart: PartitionChangeBuilder, PartitionReassignmentReplicas, PartitionReassignmentRevert (KIP-455, KIP-966).
 """
@@ -142,20 +149,21 @@ class PartitionChange:
     def _is_isr_stale(self) -> bool:
         """Whether the partition is leaderless, and its stored ISR lists replicas that may not be in sync.
 
-        Without the ELR feature, the metadata must never have an empty ISR. So the last members of the ISR stay listed.
-        In truth they are only candidates, whose logs will be compared to elect the longest.
+        Without the ELR feature, the metadata must never have an empty ISR. So when the last in-sync replicas go down,
+        the ISR keeps listing them, although they may lose records in the crash. They cannot simply lead again: their
+        logs are compared first, and the longest is elected.
         """
         before = self._partition
         return bool(before.isr) and not before.has_leader and before.pending_election is not None
 
     def _empty_doubtful_isr(self) -> None:
-        """Empties the new ISR if its members cannot be trusted to be in sync.
+        """Empties the new ISR if its members cannot be trusted to be in sync. That is so in two cases:
 
-        There are two cases. In the first, the stored ISR is only a leftover (see `_is_isr_stale`). In the second, the
-        ISR is shrinking, and all its remaining brokers may be dead too.
-
-        An ISR of dead brokers would suggest that they can still acknowledge records. The partition would then have to
-        wait until the last of them came back.
+        - The partition is leaderless, and its stored ISR lists replicas only because it must not be empty
+          (`_is_isr_stale`).
+        - The ISR is shrinking, and all its remaining brokers may be dead too. For example, several brokers fail at
+          once, and are fenced one by one. If the last of them stayed in the ISR alone, it would seem able to
+          acknowledge more records. The partition would then have to wait until that broker came back.
         """
         if self._is_isr_stale:
             self.isr = ()
@@ -300,9 +308,11 @@ class PartitionChange:
     def _keeps_log(self, replica: int) -> bool:
         """Whether the replica will still have its existing log after this change.
 
-        It loses the log in two cases. If the replica is removed from the partition, its broker deletes the log. If its
-        log directory is missing, its broker creates a new, empty log. The second case applies only if the ISR is not
-        empty: with an empty ISR, the broker waits, because the old log may be needed.
+        A replica loses its log in two cases:
+
+        - The replica is removed from the partition. Its broker then deletes the log.
+        - Its log directory is missing, and the ISR is not empty. Its broker then creates a new, empty log. With an
+          empty ISR the broker waits instead, because the old log may be needed.
         """
         if replica not in self._partition.replicas or replica not in self.replicas:
             return False

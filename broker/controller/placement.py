@@ -2,22 +2,24 @@
 machine.
 
 The partitions of one request go through the racks in round-robin order, and within each rack through its brokers. Both
-start at a random position. This spreads the replicas of each partition, and also the partitions themselves. The first
-replica, the preferred leader, goes to an unfenced broker. Fenced brokers get replicas only if there are not enough
-unfenced ones. Brokers that are shutting down, or whose directories are all cordoned, get none. After as many partitions
-as there are unfenced brokers, the racks and brokers are shuffled, so that assignments do not repeat.
+orders start at a random position. This spreads the replicas of each partition, and also the partitions themselves. So
+that assignments do not repeat, the racks and brokers are shuffled after every N partitions, where N is the number of
+unfenced brokers.
 
 The brokers of one machine (`common/machines.py`) fail together. So machines take turns within a rack. A machine gets a
-second replica of a partition only if every other machine has one. That includes machines that are down, because an
+second replica of a partition only if every other machine has one. Machines that are down count too, because an
 assignment outlasts a restart. If each machine has one broker, and either all or no brokers have a rack, replicas are
 placed as by Apache Kafka.
 
-Brokers with full disks get no replicas, provided that the remaining brokers span as many racks and machines as a
-partition can use. Otherwise the full brokers get their share of replicas, because the assignment will outlast the full
-disk, but are not made preferred leaders.
+Some brokers are avoided:
 
-A cluster that enforces a minimum number of replicas must be able to create topics during a restart too. In such a
-cluster, a broker that is shutting down is treated as fenced, and so can take replicas.
+- A fenced broker gets replicas only if there are too few unfenced brokers. It is never the first replica, which is the
+  preferred leader.
+- A broker whose directories are all cordoned gets no replicas.
+- A broker that is shutting down gets no replicas either. But if the cluster enforces a minimum number of replicas, that
+  could make topic creation fail during a restart. In such a cluster, the broker is treated as fenced instead.
+- A broker with full disks gets no replicas, as long as the other brokers cover enough racks and machines. If they do
+  not, it gets its usual share, because an assignment outlasts a full disk. It is still not made a preferred leader.
 
 Counterpart: StripedReplicaPlacer.
 """

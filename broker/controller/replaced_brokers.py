@@ -1,8 +1,11 @@
 """Prevents a replaced machine from registering again with its old broker id.
 
-A broker that registers with none of its previous log directories has replaced a machine or its disks. Its registration
-then lists the previous directories, until the broker is unregistered. Without that list, the old machine could register
-with its outdated logs whenever its replacement restarts, and lock the replacement out. Apache Kafka allows that.
+Suppose that a broker's machine is replaced, and the old machine is later switched on again. It could register whenever
+the new machine restarts. It would then serve its outdated logs, and lock the new machine out. Apache Kafka allows that.
+
+Here the controller recognizes a replacement, because the broker registers with none of its previous log directories. It
+lists the previous directories in the new registration, and rejects any process that tries to register with them. The
+list is kept until the broker is unregistered.
 """
 
 from __future__ import annotations

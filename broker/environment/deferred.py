@@ -1,14 +1,17 @@
 """`Deferred`, a lightweight future with synchronous callbacks, and helpers for futures.
 
 An asyncio future runs its callbacks in the next loop iteration, so each link in a chain of futures costs an iteration.
-A `Deferred` runs them inside the call that sets the result, which suits frequent waiters such as fetches. The callbacks
-may change any state, so set a result only directly from an event loop callback, never in the middle of a state change.
-A result that is an encoded response may be set at any time, because its callback only writes it to the connection.
-`AnyFuture` is either kind. `then` chains asyncio futures where an extra iteration does not matter.
+A `Deferred` runs its callbacks at once, inside the call that sets the result. That suits frequent waits, such as those
+of fetches. `AnyFuture` is either kind of future. `then` chains asyncio futures where an extra iteration does not
+matter.
 
-A request is *parked* when it has taken effect and its response waits for such a result
-(`broker/network/server/outcome.py`). Requests in Kafka's purgatory keep Kafka's names, `DelayedProduce` and
-`DelayedFetch`. Closest counterpart: DelayedOperation.onComplete.
+The callbacks may read and change any state. So never set a result in the middle of a state change, but only directly
+from an event loop callback. The exception is a result that is an encoded response. It may be set at any time, because
+its callback only writes it to the connection.
+
+A request is *parked* when it has taken effect, and its response waits for a future
+(`broker/network/server/outcome.py`). Kafka keeps such requests in its purgatory, and the classes for them keep Kafka's
+names, `DelayedProduce` and `DelayedFetch`. Closest counterpart: DelayedOperation.onComplete.
 """
 
 from __future__ import annotations

@@ -1,10 +1,15 @@
 """Keeps garbage collection (GC) pauses short, even with very many partitions.
 
-A full collection scans all old objects at once: with 10,000 partitions it blocks the event loop for 180 ms. So after
-each collection of young objects, the survivors are scanned once more in a separate loop iteration. If there are many
-survivors, they are then frozen (`gc.freeze`), and later collections skip them. Reference counting still frees most
-frozen objects. Only reference cycles would leak, so a full collection runs when memory use has doubled. One also runs
-if memory use has grown by 2 %, but at most every ten minutes. A full collection runs in short steps (`gc_marking.py`).
+Python's full collection scans all old objects at once. With 10,000 partitions, that blocks the event loop for 180 ms.
+This module keeps the number of scanned objects small instead. After each collection of young objects, it scans the
+survivors once more, in a separate loop iteration. If many are left, it freezes them (`gc.freeze`), and later
+collections skip them.
+
+Reference counting still frees frozen objects, unless they are part of a reference cycle. To free such cycles, a full
+collection runs in short steps (`gc_marking.py`):
+
+- when memory use has doubled since the last full collection, and has grown by at least `TOO_MUCH` blocks;
+- every ten minutes, if memory use has grown by 2 %.
 """
 
 from __future__ import annotations

@@ -49,10 +49,11 @@ class KnownStoreFile:
                 self.store = found
 
     async def observe(self, store_id: str, now_ms: int, window_ms: float) -> None:
-        """Records the id of the store that is now at the URL.
+        """Records the id of the object store that is now at the URL.
 
-        If the id has changed, the previous id is kept as `former_id`. `former_id` is cleared after `window_ms`, or when
-        the previous store is back at the URL.
+        For example, the URL has had store A, and now has store B. Then B becomes the current id, and A is kept as
+        `former_id`, so that the node can report the replacement. `former_id` is cleared after `window_ms`, or earlier
+        if A is found at the URL again.
         """
         known = self.store
         if store_id not in (known.id, known.former_id):

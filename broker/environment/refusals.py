@@ -1,9 +1,11 @@
-"""Counts the requests and records that a node has refused or dropped, and decides which refusals keep recurring. The
-table has a size limit. This module does no I/O.
+"""Counts the requests and records that a node has refused or dropped, and decides which of these refusals keep
+recurring. The counts are kept in a table of limited size. This module does no I/O.
 
-Refusals with only short pauses between them form a burst. A refusal counts as recurring while one burst continues, as
-with a client that retries, or while bursts keep coming back, as with a crash loop or a scheduled job. It stops counting
-as recurring once the next refusal is overdue.
+Refusals with only short pauses between them form a burst. A refusal counts as recurring in two cases:
+
+- One burst goes on and on, as with a client that retries. This ends when the burst ends.
+- Bursts keep coming back, as with a crash loop or a scheduled job. This ends when the next burst is long overdue,
+  compared with the earlier pauses.
 """
 
 from __future__ import annotations
@@ -29,9 +31,11 @@ BURST_MIN_S: Final = 20.0
 BURST_PAUSE_S: Final = 30.0
 OVERDUE_PAUSES: Final = 3
 WORKING_S: Final = 600.0
-"""How long a client counts as working after one of its connections has produced or fetched records.
+"""How long a client counts as working after the node has seen that it produces or fetches records.
 
-The time is long because a client's metadata lookups can be five minutes apart, and each may use a different connection.
+If a working client is denied a metadata lookup, the refusal is not reported as a problem. The node recognizes a working
+client only if the lookup arrives on a connection that has carried records. The time is long because lookups can be five
+minutes apart, and each may use a different connection.
 """
 PERIOD_S: Final = 900.0
 """The unit of time for remembering refused requests, in seconds. Each kind of refusal is remembered for a number of

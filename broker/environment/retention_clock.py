@@ -1,9 +1,11 @@
 """The clock that decides when records and offsets expire. It is the wall clock, except that it ignores a sudden jump
 forward for a while.
 
-A wrong clock would expire data within seconds, and correcting the clock would not bring the data back. So after a jump,
-this clock keeps following the monotonic clock for an hour. A clock that is already wrong when the node starts looks
-like a long downtime, and is trusted.
+If the wall clock wrongly jumps forward, retention deletes data within seconds, and correcting the time does not bring
+the data back. So this clock ignores the jump for an hour, and advances with the monotonic clock meanwhile.
+
+This does not help if the wall clock is already wrong when the node starts. The node cannot tell that from a long
+downtime, and trusts the time.
 """
 
 from __future__ import annotations

@@ -1,10 +1,11 @@
 """A wall clock that ignores short-lived jumps of the system's time. It is used for retention and for the times of
 backup points.
 
-When the system's wall clock jumps, this clock ignores the jump and keeps advancing with the monotonic clock. It accepts
-the new time after a wait. The longer the old time had been in use, the longer the wait, between a lower and an upper
-limit. A jump that looks like a correction, such as a jump back to the previous time, is accepted after the shortest
-wait.
+When the system's time jumps, this clock ignores the jump and keeps advancing with the monotonic clock. If the new time
+persists, this clock accepts it after a wait.
+
+The wait is as long as the old time had been in use, but stays between a lower and an upper limit. A jump that looks
+like a correction gets the shortest wait. An example is a jump that undoes a recently accepted one.
 """
 
 from __future__ import annotations

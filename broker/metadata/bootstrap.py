@@ -1,10 +1,15 @@
 """Reads and writes the bootstrap records: the first records of a metadata log, which are chosen at formatting.
 
+The first active controller of a cluster appends these records to the log. Until then, they are stored in a file with
+the format of a snapshot, whose offsets begin at 0 and whose epoch is 0:
+
     SNAPSHOT_HEADER (a control batch) | metadata records | SNAPSHOT_FOOTER (a control batch)
 
-Offsets begin at 0, and the epoch is 0. The first active controller of a cluster appends its own bootstrap records to
-the log. From metadata.version 4.4 on, they are stored in the first snapshot of the metadata log, together with the
-voters. In earlier versions, every log directory has them in bootstrap.checkpoint, and the snapshot has only the voters.
+Which file that is depends on the metadata.version:
+
+- From 4.4 on, it is the first snapshot of the metadata log, which also has the voters.
+- Before 4.4, it is bootstrap.checkpoint in every log directory. The snapshot has only the voters.
+
 A directory with neither file was formatted before these files existed, and is bootstrapped with the newest
 metadata.version. Counterpart: BootstrapMetadata (KIP-778, KIP-1170).
 """

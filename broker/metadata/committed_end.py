@@ -1,18 +1,19 @@
 """The file in which a node stores how much of its metadata log is known to be committed.
 
-The file has a lower bound of the committed offset, and the epoch of the record just before that offset.
+The file has a lower bound of the committed offset. Every record below the bound is committed, and synced on this disk.
+The bound has two uses:
 
-Every record below the bound is committed, and synced on this disk. So damage below the bound cannot be an interrupted
-write (`log_damage.py`), and a leader that lacks such a record has a diverged metadata log
-(`raft/committed_records.py`).
+- If a record below the bound is damaged, the cause cannot be an interrupted write (`log_damage.py`).
+- If the quorum leader lacks a record below the bound, its log has diverged from this one (`raft/committed_records.py`).
 
-The file is overwritten in place. It is synced when the log is closed. In a cluster, it is also synced in the background
-after each metadata change, so that a snapshot of the disk includes it. A power failure leaves an older bound, which is
-still true, or a wrong checksum, which means no bound. The file is in the log's folder, so it is removed together with
-the log.
+The file is overwritten in place, and synced when the log is closed. In a cluster, it is also synced in the background
+after each metadata change, so that a snapshot of the disk includes the new bound. A power failure is harmless. It
+leaves either an older bound, which is still true, or a wrong checksum, which counts as no bound. The file is in the
+log's folder, so it is removed together with the log.
 
-Apache Kafka and releases before 0.4.0 can truncate the log without updating the file. The records that they append
-afterwards have another epoch, and the bound is then ignored.
+Apache Kafka and releases before 0.4.0 can truncate the log without updating the file. To detect that, the file also has
+the epoch of the record just before the bound. Records that are appended after a truncation have another epoch, and the
+bound is then ignored.
 """
 
 from __future__ import annotations

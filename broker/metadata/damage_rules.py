@@ -1,16 +1,16 @@
 """Decides how a starting node handles damage in its metadata log. `log_damage.py` gathers the facts, and carries out
 the decision.
 
-| damage                                        | action                                                        |
-|-----------------------------------------------|---------------------------------------------------------------|
-| a torn write in the unsynced end              | recovery cuts it off                                          |
-| committed tail is missing, with other voters  | the rest stays; the lost end is noted and fetched again       |
-| only in files that the others make redundant  | those are set aside                                           |
-| anywhere else, with other voters              | the log is set aside and fetched again; its old end is stored |
-| anywhere else, on the only voter              | the node does not start                                       |
+- An interrupted write among the last, unsynced records: ordinary recovery truncates the log there.
+- A damaged snapshot whose records are still in the log: the snapshot is moved out of the way.
+- Committed records are missing at the end, and there are other voters: the rest of the log stays. The node stores where
+  the log used to end, and fetches the missing records again.
+- Any other damage, and there are other voters: the whole log is moved out of the way. The node stores where the log
+  used to end, and fetches all of it again.
+- Any other damage on the only voter: the node does not start.
 
-Damage is never treated as a torn write if it lies below the stored bound of the committed offset (`committed_end.py`),
-or if the disk fails to read a sector.
+Damage never counts as an interrupted write if it lies below the stored bound of the committed offset
+(`committed_end.py`), or if the disk fails to read a sector.
 """
 
 from __future__ import annotations

@@ -30,9 +30,11 @@ class HistoryChoice(msgspec.Struct, frozen=True):
     """
 
     choices_min: int
-    """The minimum number of `barnabas keep-history` runs that the cluster's metadata must show. Each run is recorded in
-    the metadata that it keeps (`protocol/extensions/histories.py`). So metadata with fewer runs is not the operator's
-    choice, and the node rejects it."""
+    """The minimum number of `barnabas keep-history` runs that the cluster's metadata must show.
+
+    Each run is recorded in the metadata that it keeps (`protocol/extensions/histories.py`). If the node later receives
+    metadata with fewer runs, the latest run has not produced that metadata, and the node refuses to start.
+    """
     raft_epoch_min: int
     """This node votes only for a candidate whose log has reached at least this Raft epoch."""
     discarded_folder: str | None = None

@@ -1,8 +1,9 @@
 """Checks whether the last records of the metadata log leave the metadata unchanged.
 
-Even an idle quorum keeps committing NoOpRecords. So if the disks of several nodes are snapshotted, their metadata logs
-never end at the same offset. Logs that differ only in such trailing records do not count as diverged
-(`raft/committed_records.py`).
+Suppose that a cluster is restored from snapshots of its nodes' disks. The snapshots were taken at slightly different
+times, and even an idle quorum keeps committing NoOpRecords. So a follower may have committed records that the new
+leader lacks. Normally that means that their logs have diverged, and the follower stops (`raft/committed_records.py`).
+But if these records change nothing, the follower may simply drop them.
 """
 
 from __future__ import annotations

@@ -123,9 +123,10 @@ class TopicsImage(msgspec.Struct, frozen=True):
         """Returns the initial leader epoch for a new partition of the topic `name`. This is normally 0. If a topic with
         that name was deleted, it is above all epochs of the deleted topic.
 
-        Running clients remember epochs by topic name. If the epoch started at 0 again, as in Apache Kafka, librdkafka
-        would ignore the metadata as outdated. A higher epoch also makes consumers validate their old positions
-        (KIP-320), which moves them to the start of the new log.
+        Running clients remember leader epochs by topic name, even if the topic is deleted and recreated. In Apache
+        Kafka, the new topic starts at epoch 0 again, and librdkafka then ignores its metadata as outdated. A higher
+        epoch avoids that. It also makes consumers validate their old positions (KIP-320), which moves them to the start
+        of the new log.
         """
         return self.deleted_epochs.get(name, -1) + 1
 

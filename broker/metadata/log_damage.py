@@ -2,9 +2,10 @@
 
 This module reads the files, lets `damage_rules.py` decide what to do, and only then changes any file.
 
-If a voter has lost records, the quorum may have counted on its acknowledgement of them. Until the voter has fetched
-these records again, it votes as if its log still reached its former end offset, and does not stand for election. Apache
-Kafka cuts the log at the damage, and votes at once.
+A voter may lose records that it had acknowledged, and that were committed because of this acknowledgement. If it then
+voted with its shortened log, it could help elect a leader that lacks these records. So until it has fetched them again,
+the voter votes as if its log still reached the former end offset, and does not stand for election. Apache Kafka
+truncates the log at the damage, and votes at once.
 """
 
 from __future__ import annotations

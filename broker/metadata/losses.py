@@ -1,12 +1,13 @@
 """Tracks the partitions that may have lost acknowledged records, and reports the corrections that this node has made as
 a result.
 
-A *loss* is a note in a partition's metadata: the controller has elected a leader that may lack records, and whose log
-ended at a given offset, the *surviving end*. New records reuse the offsets from there on, so coordinators must correct
-the committed offsets and the transactions that refer to the old ones.
+Sometimes the controller must elect a leader that may lack records. Together with that election, it stores a *loss* in
+the partition's metadata. The loss has the offset at which the new leader's log ended. New records reuse the offsets
+from there on. Committed offsets and transactions may still refer to the lost records at these offsets, so the
+coordinators must correct them.
 
-The controller stores a loss together with its election. This publisher gets each metadata change before the replicas
-and the coordinators do, so a node knows the surviving end before it appends anything after it.
+This publisher gets each metadata change before the replicas and the coordinators do. So a node always knows about a
+loss before it appends a record at a reused offset.
 """
 
 from __future__ import annotations

@@ -12,10 +12,13 @@ Retention works on snapshots. While log and snapshots together are larger than `
 oldest snapshot is older than `metadata.max.retention.ms`, the oldest snapshot is deleted, together with the segments
 before the next snapshot. The newest snapshot always stays.
 
-A new snapshot also ends the active segment, which Kafka does not do. So all segments before a snapshot can be deleted
-whole. Recovery can begin at the snapshot's end offset, because the records that it covers were synced first. A snapshot
-that was fetched from the leader replaces the log. Recovery reads the whole log if it cannot tell that the log reaches
-the snapshot. That is the case until the log has new records, and for a log that Kafka wrote.
+Unlike Kafka, this log rolls its active segment at each new snapshot, so that all segments before a snapshot can be
+deleted whole. A snapshot that was fetched from the leader replaces the whole log.
+
+Records are synced before a snapshot of them is written, so recovery can usually begin at the newest snapshot's end
+offset. A fetched snapshot gives no such guarantee, because the old log may still be there after a crash. So recovery
+relies on a snapshot only if a segment begins at or after its end, and has records. Otherwise recovery reads the whole
+log. That happens if nothing was appended since the snapshot, and for a log that Kafka wrote.
 
 Startup removes unfinished snapshots, and snapshots from before the beginning of the log. Counterparts in Kafka:
 KafkaRaftLog, FileRawSnapshotWriter, FileRawSnapshotReader, MetadataLogConfig (KIP-630).

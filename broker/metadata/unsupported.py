@@ -1,9 +1,13 @@
 """Detects metadata that this node does not support, and refuses to run with it.
 
-There are two cases: a feature that is finalized above the level that this node supports, and ACLs on a node without an
-authorizer, which would not enforce them. The node then stops, and explains the cause and the fix. The check runs before
-the node writes anything, and again on every metadata change. A running node does not stop when ACLs are created, so
-that a cluster can be secured node by node.
+There are two cases:
+
+- A feature is finalized above the level that this node supports.
+- The metadata has ACLs, and this node has no authorizer to enforce them.
+
+The node then stops, and explains the cause and the fix. Both cases are checked at startup, before the node writes
+anything. The check is repeated on every metadata change, but ACLs that are created later do not stop a running node.
+That allows a cluster to be secured node by node.
 """
 
 from __future__ import annotations

@@ -1,10 +1,12 @@
 """Prevents nodes whose data comes from different backup restores from forming one cluster.
 
-A *generation* is the id of the restore that a node's data comes from. A restore keeps the cluster id, but begins a new
-generation with far higher Raft epochs. If one restored node reached the original cluster, it would win the next
-election and roll that cluster back. On each connection to a controller, both sides therefore name their generation in
-the private API. They reject each other only if both generations are known and differ. Apache Kafka, earlier releases
-and a newly formatted node report no generation.
+A restored cluster keeps the id of the original cluster, but has far higher Raft epochs. If a restored node reached the
+original cluster, it would win the next election, and roll that cluster back to the backup.
+
+To prevent that, each restore has its own id, which is called a *generation*. On each connection to a controller, both
+nodes use the private API to name the generation that their data comes from. They reject each other only if both
+generations are known and differ. Apache Kafka, earlier releases and a newly formatted node name no generation, and are
+always accepted.
 """
 
 from __future__ import annotations

@@ -1,15 +1,19 @@
 """The TLS layer between a socket and a Kafka connection. It acts as an asyncio protocol towards the socket, and as a
 transport towards the connection.
 
-The *owner* is the Kafka connection above this layer: a server's `Connection` or a peer connection. It is notified as
-soon as the socket connects, so that all connection limits apply during the handshake too. It receives plaintext after
-the handshake. Earlier writes are buffered. Incoming data is decrypted directly into the owner's buffer, as many TLS
-records as are available. All connections share one ciphertext buffer, so idle and half-open connections use little
-memory.
+The *owner* is the Kafka connection above this layer: a server's `Connection` or a peer connection. The owner is
+notified as soon as the socket connects, so that all connection limits apply during the handshake too. Anything that it
+writes before the handshake is complete is buffered.
 
-The layer reads from the socket only what the owner's buffer can take, and one TLS record more. The layer reports how
-much input it holds, and reads no more until the owner has taken that input. The peer's close reaches the owner after
-all earlier bytes, and only while the owner reads, as it does without TLS.
+After the handshake, incoming data is decrypted directly into the owner's buffer, as many TLS records as are available.
+All connections share one buffer for the ciphertext, so idle and half-open connections use little memory.
+
+The layer holds little input itself. One read from the socket is at most the size of the owner's buffer plus one TLS
+record. If the owner pauses before it has taken everything, the layer tells the owner how many bytes are left. It reads
+no more until the owner has taken them.
+
+The owner learns that the peer has closed in the same way as without TLS: after all earlier bytes, and only while it is
+reading.
 
 A handshake costs a millisecond of CPU time, so a server queues them (`schedule`). Counterpart: SslTransportLayer.
 """

@@ -1,8 +1,13 @@
 """Reads the input that is left in a socket after the peer has closed it and a write has failed.
 
-If a peer closes without waiting for its responses, its kernel answers the next response with a TCP reset. The write
-after that fails with EPIPE, and the event loop closes the socket, although the kernel still has the requests that came
-before the close. Linux reports ECONNRESET instead if the peer has reset the connection without closing it first.
+The problem arises when a peer sends requests, and closes without waiting for the responses:
+
+1. This node sends a response, and the peer's kernel answers with a TCP reset.
+2. This node's next write fails with EPIPE.
+3. The event loop closes the socket, although this node has not read all of the peer's requests yet.
+
+This module rescues these requests. It does so only after EPIPE. If the peer has reset the connection without closing it
+first, Linux reports ECONNRESET instead.
 """
 
 from __future__ import annotations

@@ -1,9 +1,11 @@
 """Makes clients move to other brokers when this broker is cut off from the cluster.
 
-Such a broker does not learn that others have taken over, and would tell its consumers forever that there is nothing
-new. But it may also be the last one running, so it keeps serving reads. It does two things to move clients away. It
-closes their connections now and then, which makes them ask for metadata. And it delays its own Metadata responses, so
-that another broker's response arrives first.
+A broker that is cut off does not learn that other brokers have taken over its partitions. It would tell its consumers
+forever that there are no new records. It cannot simply stop serving reads, because it may be the last broker that is
+still running. So it keeps serving, and does two things to help clients find the new leaders:
+
+- It closes their connections now and then, which makes them ask for metadata.
+- It delays its own Metadata responses, so that another broker's response arrives first.
 
 Apache Kafka has no counterpart.
 """

@@ -1,10 +1,13 @@
 """Marks the logs that `barnabas keep-history` has discarded as stray. This happens at the broker's first start after
 that command, before the logs are opened.
 
-That command chooses one of two diverged histories of a cluster. Both use the same offsets and leader epochs for
-different records, so replication cannot reconcile their logs. The metadata of the chosen history names one replica to
-keep for each partition (`fsck/history/kept_image.py`). All other replicas become stray logs, and are copied again. The
-broker registers only afterwards, so an interrupted start simply continues.
+A cluster can end up with two histories, for example if some nodes are restored from old disk snapshots and accept new
+writes. Replicas then have different records with the same offsets and leader epochs, which replication cannot
+reconcile. With `barnabas keep-history`, the operator chooses which history to keep.
+
+The kept metadata names one replica of each partition as the source (`fsck/history/kept_image.py`). Every other
+replica's log is marked as stray, and copied again from that source. The broker registers only after it has marked its
+logs. If the start is interrupted before that, the next start simply marks the rest.
 """
 
 from __future__ import annotations
@@ -81,11 +84,13 @@ def select_discarded(
 ) -> list[LogFolder]:
     """Returns the logs that must be set aside and copied again after `barnabas keep-history`.
 
-    Raises StartupError if `image` is not the metadata that the operator kept. The command must also have given each
-    partition in `image` a leader epoch above all epochs in the partition's log. If it has not, StartupError is raised
-    too.
-
     Logs that the metadata does not assign to this broker are left out, because every start marks those as stray anyway.
+
+    Raises StartupError in two cases:
+
+    - `image` is not the metadata that the operator kept.
+    - The command has not raised a partition's leader epoch far enough: the epoch in `image` must be above all epochs in
+      the partition's log.
     """
     if count_choices(image.offset) < choice.choices_min:
         raise StartupError(f"`barnabas keep-history` has run on this node, but not on the chosen one. {_REPEAT}")

@@ -1,8 +1,11 @@
 """Monitors a broker's disks and its connections to other brokers, and reports their health to the controller. Also
 reacts to the problems that the broker can detect by itself.
 
-The controller decides who leads (`broker/controller/impairment.py`). The measured durations of hung writes and failed
-probes restart after a stall of the event loop. So a process that lacks CPU time blames neither its disk nor its peers.
+The controller decides from the reports whether a broker is impaired and must give up its leaderships
+(`broker/controller/impairment.py`).
+
+A process that lacks CPU time also sees slow writes and failed probes, and must not blame its disk or its peers for
+them. So the reported duration of a fault counts only from the last stall of the event loop.
 """
 
 from __future__ import annotations
@@ -70,12 +73,12 @@ class HealthMonitor:
         return impairment is not None and impairment.node == self._services.config.node_id
 
     def should_ask_elsewhere(self, connection: Connection) -> bool:
-        """Whether the client should be sent to another broker to look up its coordinator. That is the case if this
-        broker is cut off from the cluster, and the controller had also declared it impaired (by a hung disk or a
-        blocked port).
+        """Whether the client should be sent to another broker to look up its coordinator.
 
-        Only a working controller can declare a broker impaired. So the rest of the cluster is running, and has newer
-        metadata than this broker.
+        That is so if the controller has declared this broker impaired (by a hung disk or a blocked port), and this
+        broker is now cut off from the cluster. A cut-off broker cannot usually tell whether the rest of the cluster is
+        running. But here the declaration shows that there is a working controller, so the other brokers have newer
+        metadata.
         """
         return self.redirect.applies_to(connection) and self.is_impaired
 
@@ -124,12 +127,12 @@ class HealthMonitor:
     def _find_impaired_brokers(self) -> set[int]:
         """Returns the ids of the brokers that must not be offered to consumers as read replicas.
 
-        A broker is included if the controller has declared it impaired, or if this broker's own test connections
-        (probes) to it fail. All other brokers on the included broker's machine are included too.
+        A broker is included if the controller has declared it impaired, or if this broker cannot connect to it with a
+        probe. All brokers that share a machine with such a broker are included too.
 
-        The probes are used because the controller's decision comes late, only after it has moved the leaderships, and a
-        consumer keeps its read replica for minutes. A wrong probe does little harm: the consumer just reads from the
-        leader.
+        The controller's decision alone would come too late, because it arrives only after the leaderships have moved. A
+        consumer that was sent to the impaired broker meanwhile would keep that read replica for minutes. If a probe
+        fails by mistake, little harm is done: the consumer just reads from the leader.
         """
         impairment = self._broker.lifecycle.impairment
         found = self._probes.find_closed_peers() | (set() if impairment is None else {impairment.node})

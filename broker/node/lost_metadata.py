@@ -1,10 +1,11 @@
 """Detects log directories that have topics but no metadata log.
 
-This is the state of a ZooKeeper-mode broker, and of a node that has lost its metadata log. A new cluster on such
-directories would know none of the topics and mark them as stray, as Apache Kafka does. Here the start or the formatting
-is refused, with instructions. A broker-only node may start, because its controllers may know the topics, as in the last
-step of a ZooKeeper migration. Once such a node has received the metadata, it checks that the controllers do know the
-topics.
+Such directories come from a ZooKeeper-mode broker, or from a node that has lost its metadata log. If a new cluster were
+created on them, it would know none of the topics, and mark them all as stray. Apache Kafka does that. Here the node
+refuses to format the directories or to start, and prints instructions.
+
+A broker-only node may still start, because its controllers may know the topics. That is the case in the last step of a
+ZooKeeper migration. A broker from a ZooKeeper cluster checks this as soon as it has received the metadata.
 """
 
 from __future__ import annotations
@@ -42,8 +43,11 @@ def problem_with_lost_metadata(
     Otherwise returns None.
 
     Normally such a controller may start, because the other controllers may still have the metadata. The start is
-    refused in three cases: the cluster has only this node, a directory comes from a ZooKeeper-mode broker, or
-    `begins_quorum` is set. That flag means that the operator has made this controller an initial voter of a new quorum.
+    refused in three cases:
+
+    - The cluster has only this node.
+    - A directory comes from a ZooKeeper-mode broker.
+    - The operator has made this controller an initial voter of a new quorum (`begins_quorum`).
     """
     if not config.is_controller:
         return None

@@ -65,9 +65,12 @@ class _SecuredListener:
         self.outgoing: Outgoing | None = None
         self.is_between_brokers = False
         self.load_controller_state: Callable[[dict[str, str]], TlsState | None] | None = None
-        """A function that loads the TLS keys and certificates for this node's connections to controllers. The function
-        is set only for the controller listener. It is used if this node connects to other nodes' controller listeners,
-        but has no such listener itself."""
+        """A function that loads the TLS keys and certificates with which this node connects to controllers. It is set
+        only for the name of the controller listener.
+
+        A controller already has these keys from its own listener. A broker-only node has the settings for that name,
+        but no such listener, so it calls this function to load the keys.
+        """
         self.controller_state: TlsState | None = None
         """The TLS keys and certificates with which the node connects to controllers."""
         self.expires_ms = math.inf

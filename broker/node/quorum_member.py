@@ -79,10 +79,10 @@ IsRefused = Callable[[str, int, float], Awaitable[bool]]
 class MajorityMonitor:
     """Detects, during shutdown, that the controller quorum has lost its majority.
 
-    When a whole cluster is stopped, its last nodes have no quorum, so a controlled shutdown cannot complete.
-    Controllers that refuse connections are known to be down. The majority is lost once the remaining voters, including
-    this node, are a minority. A hung or unreachable controller does not refuse connections, so the node keeps waiting
-    for it.
+    When a whole cluster is stopped, its last nodes have no quorum, and their controlled shutdown can never complete. So
+    a stopping node keeps connecting to the other voters. A voter that refuses the connection is down. Once the
+    remaining voters are no majority, the node stops waiting for the controlled shutdown. A hung or unreachable voter
+    does not refuse connections, and still counts as running.
 
     Apache Kafka has no counterpart: its last node waits for a controller until the shutdown times out.
     """

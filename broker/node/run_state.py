@@ -1,18 +1,21 @@
 """Keeps the run state file, with which a broker can prove after a crash that it lost no acknowledged record.
 
-From its logs alone, a broker cannot tell a harmless `kill -9` from a power failure that took their last records.
-Assuming a loss is safe, but aborts transactions and fences producers. So a running broker records two facts in each log
-directory, and either one is a *proof* that a log is complete:
+After `kill -9`, unsynced records survive in the page cache. After a power failure they are gone. From its logs alone, a
+restarted broker cannot tell which of the two has happened. It could always assume a loss, but that would abort
+transactions and fence producers. So a running broker writes two facts to a file in each log directory. Either one can
+prove that a log is complete:
 
 - An id of the page cache. If the next start finds the same id, there was no reboot or remount in between, so all
   unsynced writes are still there.
 - The topics that are synced before each acknowledgement.
 
-A missing or unreadable file proves nothing. A proof is valid for one broker epoch, that is, one registration with the
-controller. The controller ignores a proof for any other epoch. So a start that fails before its registration cannot
-hide an earlier power failure.
+A missing or unreadable file proves nothing. After a failure of any disk, the file is removed and not written again.
 
-A start can be killed too, so it writes the file at each of these steps:
+The file also has the broker epoch of the run that it describes. The controller accepts a proof only for the epoch of
+the broker's last registration. Suppose that the power fails, and the next start is killed before it registers. The
+start after that one must still account for the run that the power failure ended, so the failure cannot stay hidden.
+
+A start can be killed at any point, so it updates the file at each of these steps:
 
 | step                                     | the file then proves                                                |
 |------------------------------------------|---------------------------------------------------------------------|
@@ -20,8 +23,8 @@ A start can be killed too, so it writes the file at each of these steps:
 | after a recovery                         | what this start has verified, except for logs that lost records     |
 | after the registration                   | that the page cache has all writes of the new epoch                 |
 
-In the first two steps the file also identifies this process, in case it is killed after its registration but before it
-learns the new epoch. After a failure of any disk, the file is removed and not written again.
+A start can also be killed after it has registered, but before it has written its new epoch. For that case, the first
+two steps store the process's incarnation id, by which the next start recognizes the registration.
 """
 
 from __future__ import annotations

@@ -2,20 +2,22 @@
 users, ACLs and other settings.
 
 A child process does the work (`commands/cluster_file/for_node.py`), so the node never loads the YAML and schema
-libraries. Every broker applies the file, because any may be the first to start.
+libraries. Every broker applies the file, because any may be the first to start. A new cluster gets its users and ACLs
+before the schemas are checked, because the schema registry may need them.
 
-A broker that has no user topics reports ready only after it has applied the file. This also holds if its directories
-are already formatted, so a restart cannot make a new cluster ready without the file. A broker that has user topics
-never waits, so that a bad file cannot keep data offline.
+Whether a broker waits for the file before it reports ready depends on its data:
 
-Once the file has been applied, the broker makes no further changes. But when the file is edited, the broker compares it
-with the cluster again, to keep the reported status accurate. While the file and the cluster differ, the broker also
-compares them after metadata changes, because someone may have run `barnabas apply`.
+- In a new cluster, which has no user topics, the broker waits until the file is applied. It waits even if its
+  directories are already formatted. Otherwise a restart could make the cluster ready without the file.
+- An empty broker that joins a cluster with topics waits for only one attempt.
+- A broker that has user topics never waits, so that a bad file cannot keep data offline.
 
-If an empty broker joins a cluster that has topics, its readiness waits for only one attempt to apply the file. With
-`--processes`, only the first node applies the file. Every node's ready line waits for that, but the other nodes'
-`/readyz` does not. A new cluster creates users and ACLs before it checks the schemas, because the registry may need
-them.
+With `--processes`, only the first node applies the file. The ready lines of all nodes wait for that, but `/readyz`
+waits only on the first node.
+
+Once the file has been applied, the broker changes nothing more, and only keeps the reported status accurate. It
+compares the file with the cluster whenever the file is edited. If they differ, it compares them again after metadata
+changes, because someone may have run `barnabas apply`.
 """
 
 from __future__ import annotations

@@ -1,13 +1,16 @@
 """Schedules TLS handshakes, and times out connections that do not authenticate.
 
-A TLS handshake costs a millisecond of CPU time, so 1,000 reconnecting clients would stall all others for a second. Each
-loop iteration therefore runs only some steps, in this order:
+A TLS handshake costs a millisecond of CPU time, so 1,000 reconnecting clients would stall all others for a second. The
+steps of handshakes are therefore queued, and each loop iteration runs only some of them:
 
 1. Handshakes in progress go first, because their work would be wasted if they timed out.
-2. The queues of new handshakes take turns. The server gives other nodes queues of their own.
-3. A queue is first in, first out, until its oldest client has waited for `OVERLOAD_AFTER_S`. Then the newest client
-   goes first, because many clients time out after some seconds: served in order, each would give up in the middle of
-   its login. Every `OLDEST_EVERY`th step still goes to the oldest client, so that a patient client cannot starve.
+2. New handshakes follow. They wait in several queues, which take turns. Other nodes have their own queues, so that they
+   need not wait behind clients.
+
+A queue is normally first in, first out. That fails under overload, because many clients time out after some seconds.
+Each would reach the front just before its timeout, and give up in the middle of its login. So once the oldest client
+has waited for `OVERLOAD_AFTER_S`, the newest client goes first. One step in `OLDEST_EVERY` still goes to the oldest
+client, so that a patient client cannot starve.
 
 A client has ten seconds for its TLS handshake and another ten for SASL. The time that it waits for the node does not
 count. Kafka has no such limit, apart from `connections.max.idle.ms`.
@@ -26,8 +29,9 @@ TURN_SHARE: Final = 0.25
 TURN_MAX_S: Final = 0.05
 """The maximum time spent on TLS handshakes per event loop iteration.
 
-The more time the iteration spent on other work, the more time the handshakes get, from `TURN_S` up to this limit. With
-a fixed short time, a busy node would complete very few handshakes, because it has few iterations per second.
+A busy node has few iterations per second. If each gave the handshakes only `TURN_S`, very few would complete. So the
+handshakes get a share (`TURN_SHARE`) of the time that the iteration spent on other work: at least `TURN_S`, and at most
+this limit.
 """
 OVERLOAD_AFTER_S: Final = 1.0
 OLDEST_EVERY: Final = 4

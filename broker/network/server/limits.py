@@ -13,8 +13,8 @@ SLOW_SENDER_GRACE_S = 30.0
 SLOW_SENDER_MIN_BYTES_PER_S = 2000
 """The minimum rate at which a client must send a request that it has begun. Slower clients are disconnected.
 
-The rate is normally enforced only after a grace period for each request. While other connections are waiting for
-request memory, the shorter `STALLED_S` replaces the grace period.
+Normally a client may fall behind this rate by `SLOW_SENDER_GRACE_S` for each request. While other connections are
+waiting for request memory, it may fall behind by only `STALLED_S`.
 """
 STALLED_S = 5.0
 """How many seconds a client that is sending a request may fall behind the minimum rate, `SLOW_SENDER_MIN_BYTES_PER_S`.
@@ -150,8 +150,8 @@ class IdleWheel:
         """Closes each of `connections` that has had no activity for `STALLED_S`. Pass only connections that hold
         request memory which other connections are waiting for.
 
-        Call this before `tick`, so that the inactivity is measured only up to the previous tick. If the node itself has
-        stalled since then, that time does not count against the peer.
+        Call this before `tick`, which advances this wheel's time. The inactivity is then measured only up to the
+        previous tick. So if the node itself has stalled since that tick, the peer is not blamed for it.
         """
         for each in connections:
             if self.now_s - each.last_active_s >= STALLED_S:

@@ -1,14 +1,21 @@
 """Decides which large request may be read while request memory is full.
 
-Incomplete requests can fill the memory, so that none of them could finish. So one sender at a time gets the *turn*: its
-request is read beyond the memory limit, and it keeps the turn until that request's memory is released. A slow sender
-loses the turn early: immediately if a fast sender waits, and after `TURN_S` if another slow sender waits. Its socket
-keeps buffering meanwhile, so it loses little time. A sender counts as fast until it is measured to be slow.
+If incomplete requests fill the memory and all reading stops, none of them can ever finish. So one sender at a time gets
+the *turn*: the node reads its request beyond the memory limit. The sender keeps the turn until that request's memory is
+released.
 
-When a sender is interrupted, the bytes that it has sent beyond the limit stay in memory. All bytes beyond the limit
-together never exceed the maximum request size. Slow senders share half of that allowance. They get it in the order in
-which they began to wait, and the first of them may always finish its request. If the sender with the turn needs more
-than is left of the allowance, the connections of interrupted senders are closed, newest first.
+A slow sender would keep everyone waiting, so it is interrupted: at once if a fast sender waits, and after `TURN_S` if
+another slow sender waits. It loses little time, because its socket keeps buffering. A sender counts as fast until it is
+measured to be slow.
+
+The bytes of an interrupted sender stay in memory, so several senders can be beyond the limit at once. These rules bound
+the excess:
+
+- All senders together may exceed the limit by the maximum request size.
+- Slow senders share half of that excess, in the order in which they began to wait. The first of them may always finish
+  its request.
+- If the sender with the turn needs more than is left, the node closes the connections of interrupted senders, newest
+  first.
 """
 
 from __future__ import annotations
@@ -58,10 +65,11 @@ class _Turn:
     """Whether this connection may keep reading beyond the request memory limit even if a connection with a faster
     client is waiting. A connection with a slow client gets this protection once per `SLOW_TURN_INTERVAL_S`."""
     missing_bytes_min: int
-    """Limits how far this connection may read its large request while request memory is full. The limit is a lower
-    bound for `missing_bytes`, the bytes of the request that have not arrived yet. Below the bound, all connections
-    together would exceed the memory limit by more than the maximum request size. To make room, the node then closes
-    connections whose large requests it had interrupted.
+    """The value of the reader's `missing_bytes` at which the node has to make room for the rest of the request.
+
+    `missing_bytes` falls as the request arrives. When it falls below this value, all connections together exceed the
+    memory limit by more than the maximum request size. The node then closes other connections, whose large requests it
+    had interrupted.
     """
     checked_missing_bytes: int
     is_received: bool = False
@@ -95,11 +103,11 @@ class OverflowQueue:
             self._pass_turn()
 
     def on_memory_free(self, free_bytes: float) -> None:
-        """Resumes reading on connections that were waiting for request memory, but only on as many as can finish their
-        requests within `free_bytes`.
+        """Resumes reading on connections that were waiting for request memory, until their requests would use up
+        `free_bytes`.
 
-        If all readers were resumed, they would fill the memory with incomplete requests again. The readers that keep
-        waiting are resumed later by a timer, in case the resumed ones receive no data.
+        If all connections were resumed, they would fill the memory with incomplete requests again. But the resumed ones
+        may receive no data, and leave the memory unused. In that case a timer resumes the others a little later.
         """
         self._is_memory_full, self._turn = False, None
         self._missing_at_first.clear()

@@ -1,9 +1,12 @@
 """Splits a connection's bytes into frames, with minimal copying and memory.
 
 A frame is a big-endian int32 size followed by that many bytes. Reads go into a scratch buffer that all connections
-share and that is valid for one callback only, so complete frames are copied out. A larger or partial frame gets its own
-buffer, which receives the rest directly. That buffer grows as data arrives, so a peer that announces 100 MB and sends
-nothing costs nothing. If the caller allows no spare bytes, the rest is appended from the scratch buffer instead.
+share. Its content is valid for one callback only, so complete frames are copied out.
+
+If a read ends in the middle of a frame, that frame gets its own buffer, and later reads go directly into it. This
+buffer grows as data arrives, so a peer that announces 100 MB and sends nothing costs almost nothing. When memory is
+short, the caller can forbid growing the buffer in advance. Reads then go into the scratch buffer again, and are
+appended to the frame from there.
 
 A negative or excessive size is a DecodeError, reported after the preceding frames. Counterpart: NetworkReceive.
 """
@@ -104,10 +107,13 @@ class Receiver:
     def buffer(self, spare_bytes_max: int = sys.maxsize, *, sparing: bool = False) -> memoryview:
         """Returns the buffer for the next read from the socket.
 
-        This is either the incomplete frame's own buffer, or the scratch buffer that all connections share. So call
-        `received` before any other connection reads. The frame's buffer is enlarged by at most `spare_bytes_max`. Set
-        `sparing` while request memory is full. Only a small part of the scratch buffer is then offered, because the
-        bytes that are read may have to stay in memory.
+        This is either the incomplete frame's own buffer, or the scratch buffer that all connections share. Because the
+        buffer may be shared, call `received` before any other connection reads.
+
+        `spare_bytes_max` limits how much the frame's own buffer may grow for this read.
+
+        Set `sparing` while request memory is full. Whatever is read may have to stay in memory, so only a small part of
+        the scratch buffer is then offered.
         """
         frame = self._frame
         if frame is not None:

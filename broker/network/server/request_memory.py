@@ -1,11 +1,15 @@
 """Limits the bytes of the requests that a node holds in memory (`queued.max.request.bytes`).
 
-Bytes are charged as they arrive, so a request that is only announced delays nobody. While the memory is full, large
-requests take turns (`overflow.py`), so half-received requests cannot deadlock, and a request of any allowed size gets
-through. Small requests wait only for the earlier requests of their own connection.
+Bytes count against the limit as they arrive. So a client that announces a large request and sends nothing delays
+nobody. While the memory is full:
 
-While half of the memory is free, a frame's buffer may be larger than the bytes that have arrived, which saves copies.
-These spare bytes are charged too, and are freed before any connection has to wait for memory.
+- Large requests are read one at a time, beyond the limit (`overflow.py`). So half-received requests cannot deadlock,
+  and a request of any allowed size gets through.
+- A small request waits only for the earlier requests of its own connection.
+
+As long as half of the memory is free, a request may get a buffer that is larger than the bytes that have arrived. That
+saves copies. The unused part of the buffer counts against the limit too, but is freed before any connection has to wait
+for memory.
 
 Counterpart: MemoryPool. It has no limit by default, and when it is full, all requests wait.
 """
@@ -42,10 +46,12 @@ NODE_APIS: Final = frozenset(
         apis.BARNABAS_BACKUP,
     }
 )
-"""The APIs that brokers send to each other. Requests of these APIs have a separate pool of request memory. The reason
-is that Produce requests hold memory while they wait for such requests, for example for a follower's fetch. With a
-shared pool, the two could deadlock. The requests are identified by API, because nodes and clients may share a listener
-and a principal.
+"""The APIs that brokers send to each other. Their requests have a separate pool of request memory.
+
+A Produce request holds memory while it waits for another broker's request, such as a follower's fetch. With a shared
+pool, Produce requests could fill the memory, and the fetch that they wait for would never be read.
+
+The pool is chosen by API rather than by sender, because nodes and clients may share a listener and a principal.
 """
 
 

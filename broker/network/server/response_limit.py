@@ -1,12 +1,12 @@
 """Limits a consumer's fetch responses to the number of bytes that its network link can deliver in two seconds.
 
-Clients allow responses of 50 MB, and repeat a request whose whole response does not arrive within their timeout. So on
-a slow link they would download the same records forever. A distant consumer begins with a small limit, which grows with
-each response that arrives quickly. Kafka has no counterpart.
+Clients allow responses of 50 MB. On a slow link, such a response does not arrive within the request timeout. The client
+then repeats the request, and downloads the same records forever. So a distant consumer begins with a small limit, which
+grows with each response that arrives quickly. Kafka has no counterpart.
 
-Only a slow link should lower the limit, not a slow application. Many consumers do not read their socket while they
-process a batch, so that time is not counted. If such a pause exceeds their request timeout, they reconnect, and keep
-their limit (`PausedConsumers`).
+Only a slow link should lower the limit, not a slow application. Many consumers stop reading their socket while they
+process a batch, and this pause does not count as transfer time. If the pause is longer than the request timeout, the
+consumer reconnects. Its new connection then starts with the limit of the old one (`PausedConsumers`).
 """
 
 from __future__ import annotations
@@ -35,15 +35,17 @@ UNDERESTIMATE_MAX: Final = 3
 """The largest factor by which subtracting `DELAYED_ACK_S` may reduce the measured round-trip time. For example, a
 measured 45 ms becomes 15 ms, not 5 ms.
 
-The limit is needed because the measured time may be real network latency, with no delayed acknowledgement. The fetch
-response limit is then set too high, but a response takes at most this many times longer than the target, `RESPONSE_S`.
+The node cannot tell whether the 45 ms include a delayed acknowledgement, or are all network latency. If they are
+latency, the subtraction makes the link seem faster than it is, and fetch responses become too large. With this factor,
+a response then takes at most three times the target time, `RESPONSE_S`.
 """
 PAUSE_S: Final = 2.0
 """How long a consumer must go without fetching to count as paused. The time for transferring its last response is not
 included.
 
-A paused consumer keeps its response size limit when it reconnects. An application that exits in the middle of consuming
-is not paused. After a restart it begins with the small initial limit, so that its first response arrives quickly.
+If a paused consumer reconnects, it keeps its size limit for fetch responses. In contrast, an application that exits
+while it is fetching has not paused. After a restart it begins with the small initial limit, so that its first response
+arrives quickly.
 """
 KEPT_S: Final = 3600.0
 PAUSED_CONSUMERS_MAX: Final = 1000
@@ -57,10 +59,10 @@ def _estimate_transfer_s(before: TcpInfo, after: TcpInfo) -> float:
     """Estimates how long the network took to transfer the bytes that were sent between two samples of TCP statistics.
     Time in which the receiver had stopped reading is left out.
 
-    The kernel reports for how long the receive window was full, which is the sign of a receiver that has stopped
-    reading. But on a high-latency link, a small window is often full even while the receiver reads. So this first
-    computes how long the bytes would take at one window per round trip. If the window was full for longer than that
-    computed time, the excess counts as the receiver's pause.
+    When a receiver stops reading, its receive window fills up, and the kernel reports for how long the window was full.
+    But not all of that time is a pause. On a link with high latency, a small window is often full even while the
+    receiver reads. Such a link delivers one window per round trip, so this function computes how long the bytes take at
+    that rate. If the window was full for longer than that, only the difference is left out as a pause.
     """
     size, busy_s = after.acked_bytes - before.acked_bytes, after.busy_s - before.busy_s
     window_full_s = after.window_full_s - before.window_full_s
@@ -104,10 +106,13 @@ class ResponseLimit:
         """Whether the consumer's next connection may start with this size limit for fetch responses. `info` has the TCP
         statistics at the close of this connection.
 
-        Three conditions must hold. First, the consumer had not fetched for `PAUSE_S` when the connection closed.
-        Second, the last transfer was fast enough for this limit; otherwise the client may have timed out because its
-        link has become slower. Third, at least one sizeable response has arrived on this connection; otherwise the
-        apparent pause may be a slow link behind a proxy.
+        All of these must hold:
+
+        - The consumer had not fetched for `PAUSE_S` when the connection closed.
+        - The last transfer was fast enough for this limit. Otherwise the client may have timed out because its link has
+          become slower.
+        - The consumer has received a response of at least `BYTES_MIN` on this connection. Otherwise what looks like a
+          pause may be a slow link behind a proxy.
         """
         size, transfer_s = info.acked_bytes - self._last.acked_bytes, _estimate_transfer_s(self._last, info)
         fits_link = transfer_s <= RESPONSE_S or size * RESPONSE_S / transfer_s >= self.max_bytes
