@@ -36,12 +36,13 @@ class UnsafeLinkError(Exception):
 
 @contextmanager
 def act_as_owner(directories: Sequence[str]) -> Iterator[None]:
-    """Runs the block as the user who owns `directories`, if this process is root. A missing directory counts as owned
-    by the owner of its parent.
+    """If this process is root, runs the block as the user who owns `directories`.
 
-    The owner may be unable to access the directories or Barnabas itself, for example in root's home. The block then
-    runs as root. But if one of those directories contains a symbolic link, the block does not run, and UnsafeLinkError
-    is raised.
+    For a directory that does not exist yet, the owner of its parent is used.
+
+    The owner may be unable to access the directories or Barnabas's own code, for example because they are in root's
+    home. The block then has to run as root, which must not follow a link that the owner has placed. So if the
+    directories contain any symbolic link, UnsafeLinkError is raised instead.
     """
     existing = [_find_existing(each) for each in directories] if os.geteuid() == 0 else []
     owner = next((each for each in map(os.stat, existing) if each.st_uid != 0), None)

@@ -30,9 +30,9 @@ _FIRST, _SECOND = sorted(MECHANISMS)
 HALF_CREATED: Final = {_FIRST: MIN_ITERATIONS + 1}
 """The SCRAM credentials of a user whose creation was interrupted, as {mechanism: iteration count}.
 
-Creating a user takes two requests, one per mechanism. The first request uses an unusual iteration count. If a later run
-finds only that credential, it adds the second mechanism. A user who has one mechanism on purpose has a different
-iteration count, and is left alone.
+By default, a new user gets a credential for each of the two SCRAM mechanisms, and each takes its own request. If a run
+is interrupted between the two requests, the next run must add the second credential. But it must leave a user alone who
+has only one mechanism on purpose. To tell the two cases apart, the first request uses an unusual iteration count.
 """
 
 

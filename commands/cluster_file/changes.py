@@ -67,10 +67,11 @@ class Plan:
         return not is_withheld
 
     def add_missing(self, digest: str, change: Change) -> bool:
-        """Adds the creation of a missing user, ACL or schema to the plan.
+        """Adds to the plan the creation of a user, ACL or schema that the cluster file declares and the cluster lacks.
 
-        `digest` is the hash that identifies the entry. If it is in `existed`, somebody has deleted the entry, so
-        creating it again needs confirmation. Returns False if the change is postponed for that reason.
+        `digest` is the hash of that declaration. If the digest is in `self.existed`, the cluster had the user, ACL or
+        schema before, and somebody has deleted it. Creating it again then needs confirmation. Returns False if the plan
+        withholds the change for that reason.
         """
         self.missing.add(digest)
         return self.add(change._replace(risk=UNDOES_DELETION) if digest in self.existed else change)

@@ -71,10 +71,12 @@ def _attempt(request: ApplyRequest, connected: socket.socket) -> ApplyReport:
 
 
 def _possible_keys(file: str) -> list[str]:
-    """Guesses which topics a cluster file declares, when the file cannot be parsed.
+    """Guesses the names of the topics that an invalid cluster file declares.
 
-    Topics are declared as YAML keys. So this returns every word that begins a line or is followed by a colon. A topic
-    that is only mentioned, for example in an ACL, is not returned.
+    The node does not auto-create these topics while the file is invalid, because their declared settings are unknown.
+
+    A topic is declared as a YAML key. So the guess is every word that begins a line or is followed by a colon. This
+    leaves out a topic that appears only as a value, for example in an ACL.
     """
     try:
         with open(file, encoding="utf-8", errors="replace") as source:

@@ -1,8 +1,12 @@
 """Remembers which users, ACLs and schemas of a cluster file have existed, so that a restart does not undo a deletion.
 
-Each broker stores a digest of each of these entries in a dynamic broker setting, which survives a lost disk and a
-restore. If an entry is missing from the cluster although some broker has its digest, somebody has deleted it, and the
-node does not create it again. Editing the entry in the file changes its digest, so an edited entry is created.
+A node applies its cluster file at each start. Suppose that the file declares a user, and an administrator deletes that
+user from the cluster. The next start must not create the user again.
+
+To prevent that, each broker stores a digest of every declared entry that has existed. The digests are in a dynamic
+broker setting, which survives a lost disk and a restore. If the cluster lacks an entry, but any broker has its digest,
+the node does not create the entry. Editing the entry in the file changes its digest, so the node does create an edited
+entry.
 """
 
 from __future__ import annotations
@@ -16,10 +20,10 @@ from typing import Final
 from commands.cluster_file.declarations import Acls, Declarations, Subject, User
 
 DIGESTS_MAX: Final = 3500
-"""The most digests that fit into the broker setting that records which declared entries have existed.
+"""The most digests that fit into the broker setting that lists which entries of a cluster file have existed.
 
-If a cluster file has more entries, the extra entries are recorded together, as one digest of the whole file. That
-digest changes when any entry is edited.
+A larger file gets this many digests of single entries. Once all of its entries have existed, one more digest is added,
+which stands for all entries together. That digest no longer matches if any entry is edited.
 """
 
 
@@ -49,8 +53,9 @@ class History:
 def user_digest(name: str, user: User) -> str:
     """Returns the digest by which brokers remember that a user from the cluster file has existed.
 
-    A remembered user is not created again after a deletion. The digest leaves out where the password is stored.
-    Otherwise, moving a leaked password to another file would bring the deleted user back.
+    If the user is deleted later, the stored digest keeps the node from creating the user again. The digest does not
+    cover the place where the password is stored. Suppose that it did, and that an administrator deletes the user after
+    a leak and moves the password to another file. The digest would change, and the deleted user would come back.
     """
     return _digest("user", name, user.mechanisms)
 

@@ -101,10 +101,11 @@ def retention_part(client: Client, wanted: Declarations) -> Declarations:
 
 
 def _configs_that_keep_most(config: Config) -> Iterator[Config]:
-    """Yields worst-case guesses at the settings that a topic has on an unreachable broker.
+    """Yields worst-case guesses at a topic's settings on a broker that cannot be asked for them.
 
-    The guesses are used to judge whether a change can delete records. They assume that the broker's own defaults keep
-    as many records as possible, because that is the case in which a change deletes the most records.
+    The caller needs to know whether changing a setting would delete records. That depends on the setting's current
+    value, which may come from each broker's own defaults. A change deletes the most where the current value keeps the
+    most. So each guess is a copy of `config` in which the broker's own defaults keep as many records as possible.
     """
     own = {key for key, entry in config.items() if SOURCES.get(entry.config_source) not in ("topic", "cluster")}
     for policy in ("", "compact,delete"):
@@ -265,11 +266,12 @@ class TopicPlanner:
         values: Mapping[str, str],
         given: Mapping[str, str] | None = None,
     ) -> Steps:
-        """Asks the cluster to validate new settings (`values`) for a resource. Returns a list with the step that sets
-        them, or an empty list if `values` is empty.
+        """Plans to change the settings of a resource to `values`. The cluster validates the change now.
 
-        `given` has the settings that earlier steps of the plan will change. The cluster validates them together with
-        `values`, but the returned step sets only `values`.
+        Returns a list with the step that makes the change, or an empty list if `values` is empty.
+
+        Earlier steps of the plan may change other settings of the resource. Pass those settings as `given`, so that the
+        cluster validates them together with `values`. The returned step does not set them.
         """
         if not values:
             return []
@@ -301,10 +303,13 @@ class TopicPlanner:
         return True
 
     def _create_topics(self, names: Sequence[str], defaults: Mapping[str, str]) -> Steps:
-        """Plans to create topics, and returns the step that creates them.
+        """Plans to create the topics in `names`, and returns a list with the step that creates them.
 
-        The caller must run that step after it has set the new cluster-wide `defaults`. Some topics may be valid only
-        under the old defaults. This method adds a separate, earlier step for those topics directly to the plan.
+        `defaults` has the new cluster-wide topic defaults. The caller must run the returned step after setting them.
+
+        The cluster may accept a topic under the old defaults, but reject it under the new ones. Such a topic has to be
+        created before the defaults change. So this method adds a step for these topics to the plan immediately, and the
+        returned step leaves them out.
         """
         new = []
         for name in names:

@@ -1,9 +1,11 @@
 """`barnabas group replay`: sends the dead letters of a share group back to their source topics.
 
-A dead letter names its source topic and offset, but not the topic id. So if the topic was deleted and created again,
-that offset may now hold an unrelated record. Replay detects this by comparing the record at the offset with the copy in
-the dead letter. If the dead letter contains no copy, timestamps decide: a record that is over an hour newer than the
-dead letter is unrelated.
+A dead letter names the topic and offset of the original record, and the command reads the record from there. But the
+dead letter has no topic id. If the topic was deleted and created again, the offset may now hold an unrelated record.
+The command detects this in one of two ways:
+
+- If the dead letter contains a copy of the original key and value, the record must match that copy.
+- Otherwise, the record's timestamp must be at most an hour later than the dead letter's.
 
 After an interrupted run, the next run may send up to 200 dead letters a second time.
 """

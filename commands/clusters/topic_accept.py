@@ -1,8 +1,8 @@
 """`barnabas topic accept`: marks topics as intentionally less durable than the cluster's defaults, so that `doctor`
 stops warning about them.
 
-The list of accepted topics is stored in a cluster-wide setting. So `doctor --watch` sees the same list on every
-machine, and applications cannot change the list.
+The list of accepted topics is stored in a cluster-wide broker setting. That way, `doctor --watch` sees the same list on
+every machine. And an application cannot change the list, because that needs the permission to change broker settings.
 """
 
 from __future__ import annotations

@@ -1,9 +1,12 @@
 """Makes librdkafka trust the same certificates as Java clients and our own client.
 
-By default, librdkafka requires each chain to end in a self-signed certificate, so a trust store with the broker's own
-certificate or an intermediate CA does not work. librdkafka also matches host names by OpenSSL's rules. librdkafka
-supports a verification callback, but confluent-kafka cannot set one. A librdkafka plugin in our C extension sets the
-callback instead. Without the extension, librdkafka's defaults apply.
+librdkafka differs from them in two ways. It requires each certificate chain to end in a self-signed certificate, so a
+trust store with only the broker's own certificate or an intermediate CA does not work. And it matches host names by
+OpenSSL's rules.
+
+This module overrides both checks with librdkafka's verification callback. confluent-kafka has no way to set that
+callback, so our C extension is loaded as a librdkafka plugin to set it. Without the extension, librdkafka's own checks
+apply.
 """
 
 from __future__ import annotations

@@ -3,9 +3,9 @@
 In order of precedence, the sources are: options, environment variables, the profile, the admin.properties that
 `barnabas init` wrote, and localhost:9092.
 
-Profiles and admin.properties are called *saved connections*. A command may use a saved connection without the user
-asking for it. To be safe, the credentials of a saved connection are therefore sent only to the addresses in the same
-file.
+Profiles and admin.properties are called *saved connections*. A command picks up a saved connection even if the user
+does not name it. If the user then gives the address of another cluster, the saved credentials must not go there. So
+they are sent only to the addresses that are saved in the same file.
 """
 
 from __future__ import annotations

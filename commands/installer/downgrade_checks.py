@@ -1,15 +1,18 @@
 """Checks whether it is safe to replace this release with an older one.
 
-The checks come from this release, because an older release cannot know which features it lacks.
-
 Usage: `PYTHON -I THIS_FILE PREFIX [--warn]`.
 
-The file is run by the older release's Python, because this release may be broken. So the file imports only the standard
-library, and finds settings by searching the text of the configuration files.
+The checks belong to this release, because the older release cannot know which features it lacks. But they run on the
+older release's Python, because this release may be broken. So this file imports only the standard library, and it finds
+settings by searching the text of the configuration files.
 
-There are two ways in which it gets run. The script `barnabas-rollback` contains its source. And each package ships it
-as `CHECKS_FILE`, which the installer of an older package runs before it replaces this release. Other releases depend on
-that file name, on the command line and on the exit code.
+The file runs in two situations:
+
+- The user runs the script `barnabas-rollback`, which contains this file's source.
+- The user installs an older package. Its installer runs the copy of this file that the installed release has under the
+  name `CHECKS_FILE`.
+
+Other releases depend on that file name, on the command line and on the exit code.
 """
 
 from __future__ import annotations

@@ -18,10 +18,11 @@ def list_differences(original: Path, copy: Path) -> Iterator[Path]:
 
 
 def repair_copy(original: Path, copy: Path) -> None:
-    """Makes the folder `copy` equal to the folder `original`, by moving each differing file from `original` to `copy`.
+    """Makes the folder `copy` equal to the folder `original`. Files that differ are moved out of `original` into
+    `copy`.
 
-    Each move is one rename, and matching files are not touched, so processes can keep running from `copy`. `original`
-    must be synced to disk, and on the same file system.
+    Processes can keep running from `copy` meanwhile, because each move is one rename, and equal files are not touched.
+    `original` must be synced to disk, and on the same file system as `copy`.
     """
     for path in _list_paths(copy)[1:]:
         if not os.path.lexists(original / path) or _is_folder(original / path) != _is_folder(copy / path):

@@ -112,10 +112,12 @@ class Releases:
         self._publish(temporary, release)
 
     def store_environment(self, environment: Path, code: Path) -> None:
-        """Stores a virtual environment as the release `venv`, so that a rollback can return to it.
+        """Stores a virtual environment with an earlier Barnabas as the release `venv`, so that a rollback can return to
+        it.
 
-        A rollback is run by the release that it returns to, but the environment's Barnabas may be too old to have an
-        installer. So this release's installer is copied into the stored release, from the folder `code`.
+        A rollback normally uses the installer of the release that it returns to. But the Barnabas in the environment
+        may be too old to have an installer. So the current installer is copied from the folder `code` into the release
+        `venv`.
         """
         temporary = self._clear_temporary()
         shutil.copytree(code, temporary / "installer", ignore=shutil.ignore_patterns("__pycache__"))

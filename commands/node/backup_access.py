@@ -53,10 +53,12 @@ def find_secret(location: StoreLocation, key_file: Path | None, config: NodeConf
 
 
 def _find_own_secret(location: StoreLocation) -> BackupSecret | None:
-    """Returns the backup secret from this machine's cluster key file, for opening the backup at `location`.
+    """Returns the secret for opening the backup at `location`, from this machine's cluster key file.
 
-    Returns None if the file has no secret. Also returns None for an unencrypted backup at a different URL than the one
-    in the file. To find that out, this function tries to open such a backup without a secret.
+    Returns None if the file has no secret.
+
+    The secret belongs to the backup whose URL is in the file. If `location` is another URL, that backup may be
+    unencrypted. So the function first tries to open it without a secret, and returns None if that works.
     """
     from restore.store_access import open_retrying_backup
     from storage.backup.secret_check import BackupSecretError, check_secret

@@ -66,14 +66,14 @@ class QueueAbortedWarning(AbortedWarning):
 
 
 class GroupAbortedWarning(AbortedWarning):
-    """Warns about aborted records in a consumer group's output.
+    """Warns that the output of `consume` with a consumer group may contain aborted records.
 
-    librdkafka does not tell whether a record belongs to a transaction. To find out, a few offsets are fetched again
-    with read_committed.
+    The warning is due if any printed record belongs to a transaction, but librdkafka does not tell whether one does. So
+    this class fetches a few offsets again with read_committed, and looks for a transaction in the responses.
 
-    Every transaction ends with a marker, which takes an offset but is not printed. So the transaction of a printed
-    record either leaves a gap in the printed offsets, or is still open at the last printed offset. It is therefore
-    enough to fetch at each gap and at the last offset.
+    A few offsets are enough. A transaction ends with a marker, which takes an offset but is not printed. If the marker
+    lies between two printed records, it leaves a gap in the printed offsets. Otherwise the transaction is still open at
+    the last printed offset. So the class fetches at each gap, and at the last printed offset.
     """
 
     def __init__(self, client: Client) -> None:

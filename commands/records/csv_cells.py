@@ -77,14 +77,14 @@ class Convention:
         self._advice = advice
 
     def read(self, text: str, later_cells: Callable[[], Iterable[str]], default: str | None = None) -> Any:
-        """Parses a cell in the file's notation, such as decimal comma. Returns None if the text is valid in no
-        notation.
+        """Parses a cell that can be written in several notations, such as with a decimal point or a decimal comma.
 
-        The first cell that is valid in only one notation decides the file's notation. If an ambiguous cell such as
-        `1,234` comes first, the cells from `later_cells` are searched for an unambiguous one. If there is none, the
-        notation `default` applies.
+        All cells of a file must use the same notation. Unless an option has chosen the notation, the first cell that is
+        valid in only one notation chooses it. An ambiguous cell such as `1,234` may come before that cell. The method
+        then looks ahead through `later_cells`. If none of those cells shows the notation, `default` applies.
 
-        Raises CellError if the cell stays ambiguous, or does not follow the file's notation.
+        Returns None if the text is not valid in any notation. Raises CellError if the cell stays ambiguous, or does not
+        follow the file's notation.
         """
         found = self._readings(text)
         if len(set(found.values())) == 1 and len(found) > 1:

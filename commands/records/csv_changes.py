@@ -132,11 +132,10 @@ def _find_field(record: FieldType | None, name: str) -> FieldType | None:
 
 
 def _is_certain(raw: bytes, cell: str, field: FieldType) -> bool:
-    """Whether a CSV cell is sure to be parsed back into the original JSON value `raw` by `produce`, so that the cell
-    needs no check.
+    """Whether `produce` is certain to parse `cell` back into `raw`, the JSON value from which the cell was printed.
 
-    This is true for text in a string field, and for objects and arrays. It is also true for the number and time types
-    that only Avro and Protobuf have.
+    The caller can then skip its trial parse of the cell. This holds for text in a string field, for objects and arrays,
+    and for the number and time types that only Avro and Protobuf have.
     """
     if not cell:
         return False

@@ -1,10 +1,10 @@
 """Converts the rows of a CSV file to records, whose values are JSON objects with a field for each column.
 
-Without a schema every cell stays a string, because `007` and `1.10` are not always numbers.
-
-Markers such as `NULL` mean null only in a field that cannot hold text, or if they are given with `--null`. A repeated
-header, as in concatenated files, is skipped with a warning. If rows end in CRLF, a CRLF inside a cell becomes LF, with
-a warning, unless `--keep-crlf` is given.
+- Without a schema, every cell stays a string, because `007` and `1.10` are not always numbers.
+- A cell such as `NULL` means null if its field cannot hold text. In a text field, it means null only if the user has
+  listed it with `--null`.
+- A repeated header, as in concatenated files, is skipped with a warning.
+- If the rows end in CRLF, a CRLF inside a cell becomes LF, with a warning. `--keep-crlf` turns this off.
 """
 
 from __future__ import annotations

@@ -1,9 +1,12 @@
 """Prints records as CSV, with a column for each field of their JSON values. `csv_input.py` reads that CSV back.
 
-The header must be printed first, but the columns are known only once all records have been seen. So if `consume` has a
-limit and reads without a group, the rows are collected in a temporary file until reading ends. Otherwise, the first
-records determine the header. A later record that needs another column then causes an error, because its data would be
-lost.
+The header is printed first, but any later record may have a new field. Unless `--columns` names the columns, there are
+two ways to handle this:
+
+- If `consume` has a limit and reads without a group, the rows are collected in a temporary file. The header and the
+  rows are printed when reading ends.
+- Otherwise, the first records determine the header. A later record with a new field causes an error, because that field
+  would be lost.
 """
 
 from __future__ import annotations

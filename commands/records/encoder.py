@@ -45,12 +45,13 @@ class PartEncoder(NamedTuple):
             raise ClientError(str(error)) from None
 
     def find_changed_branch(self, origin: str) -> tuple[str, str] | None:
-        """Checks whether a value copied from the topic `origin` could change its union branch when it is encoded with
-        this schema.
+        """Checks whether a record copied from the topic `origin` could end up in another union branch when it is
+        encoded with this encoder's schema.
 
-        Returns the names of the old and the new branch, or None if this cannot happen. The records may have been
-        written with any schema version. So all versions of two subjects are checked: the subject of `origin`, and the
-        target subject.
+        Returns the names of the old and the new branch, or None if no such case is found.
+
+        It is unknown which schema version the copied records were written with. So every version is tried as the
+        writer's schema, both from the subject of `origin` and from this encoder's subject.
         """
         registry, target = self.serde.registry, self.value_type()
         if not any(find_unions(target)):
@@ -111,10 +112,11 @@ class RecordEncoder:
             yield record._replace(key=key, value=value, headers=list(headers))
 
     def _warn_about_copy(self, origin: str) -> None:
-        """Warns if encoding records copied from the topic `origin` may change their union branches.
+        """Warns if records copied from the topic `origin` may end up in another union branch when they are encoded.
 
-        The JSON from `consume --decode` names a value's union branch only if the branch was ambiguous in the writer's
-        schema. With another version of the schema, the same JSON may match a different branch.
+        `consume --decode` prints a union's value without the branch name, unless the value is ambiguous in the writer's
+        schema. The encoder then has to pick the branch by the value's fields. If it uses another version of the schema,
+        those fields may fit another branch better.
         """
         for part in filter(None, (self.key, self.value)):
             if pair := part.find_changed_branch(origin):

@@ -207,8 +207,8 @@ def _keep_freed_memory() -> None:
 
     Otherwise the kernel zeroes new pages for every fetch response, which costs a third of the CPU time.
 
-    Once a large block has been freed, glibc keeps up to twice that block's size in free memory. So this function
-    allocates and frees one such block, without writing to it.
+    glibc adapts to the program: after it has freed a large block, it keeps up to twice that much free memory for reuse.
+    This function triggers that by allocating and freeing one large block, without writing to it.
     """
     bytes(KEPT_BYTES // 2)
 

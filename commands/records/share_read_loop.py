@@ -72,8 +72,8 @@ class ShareReadLoop(ReadLoop):
     def _next(self, timeout_s: float) -> Records | None:
         """Returns the next records from the share group, or None if there are none.
 
-        With a `timeout_s` of zero, only records that were already fetched are returned. A call with a higher timeout
-        may acquire new records, and `ReadLoop` flushes its output before such a call.
+        If `timeout_s` is zero, the method returns only records that it has already fetched. Otherwise it may fetch,
+        which acquires new records from the group. `ReadLoop` flushes its output before each call that may fetch.
         """
         if not self._found and timeout_s:
             left = RECORDS_MAX if self._maximum is None else self._maximum - self.count
@@ -153,10 +153,10 @@ class ShareReadLoop(ReadLoop):
 
 
 def ensure_share_group(client: Client, group: str, partitions: Collection[TopicPartition], where: OffsetSpec) -> None:
-    """Creates the share group if it is missing, and makes it start at `where` in partitions without a start offset.
+    """Creates the share group if it is missing, and sets its start offset to `where` in each partition that has none.
 
-    By default, a group would start at the end of such a partition and skip the existing records. This matters for a
-    recreated topic, for example.
+    Without a start offset, the group would by default begin at the end of the partition, and skip the existing records.
+    An existing group can lack start offsets too, for example after its topic was deleted and created again.
     """
     found = find_group(client, group)
     if found is not None and found.type != SHARE:

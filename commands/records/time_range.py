@@ -1,8 +1,8 @@
 """Selects the records whose timestamps are in a time range. Does no I/O.
 
-Producers choose timestamps, so a record within the range can come after any number of records with later timestamps.
-Kafka has no request that finds such a record. Reading therefore continues for a while after the first record past the
-end of the range.
+Producers choose the timestamps, so a partition is not sorted by time. After a record that is too new for the range,
+there may be more records within the range, and Kafka has no request that finds them. So reading does not stop at the
+first record that is too new, but continues for a limited number of bytes.
 """
 
 from __future__ import annotations

@@ -159,10 +159,11 @@ class Writer:
             warn(error)
 
     def _drop_refused(self) -> None:
-        """Discards the queued records after an authentication failure, as Java's producer does.
+        """Discards the queued records after an authentication failure, as Java's producer does. Otherwise librdkafka
+        would retry them until they time out.
 
-        Otherwise librdkafka would retry them until they time out. If the producer has written a record before, nothing
-        is discarded, because other brokers may still accept the login.
+        Nothing is discarded if this producer has already written a record. In that case its login has worked before,
+        and other brokers may still accept it.
         """
         if self._is_refused and not self._has_written:
             self._is_refused = False

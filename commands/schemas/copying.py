@@ -176,12 +176,13 @@ class SchemaCopy:
                 yield f"{subject} has the mode {mode} in the destination"
 
     def _changed_settings(self) -> dict[str | None, dict[str, Any]]:
-        """Returns the settings to change in the destination registry, by subject or context. The key None is the
-        default context.
+        """Returns the settings to change in the destination registry, by subject or context. The key None stands for
+        the default context.
 
-        A context's default settings are normally set on the context. But the destination may have subjects in that
-        context that the source lacks, and those subjects must not be affected. In that case, the defaults are set on
-        each copied subject instead.
+        A context has default settings for its subjects, and these defaults are normally copied to the same context in
+        the destination. But there, the context may also hold subjects that the source lacks, and new defaults would
+        affect them too. In that case the context is left unchanged, and the source's defaults are set on each copied
+        subject.
         """
         source = self.source.registry
         destination = self._destination.registry

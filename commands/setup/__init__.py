@@ -14,11 +14,13 @@ The other design rules:
   client or node trusts the result. A node from `init` never formats its own disk (`barnabas.cluster.id`).
 - Users' edits are kept. A command generates each file for the old and for the new state, and changes only the keys that
   differ between the two. A file's header lets a later release update the defaults that were not edited.
-- `cluster.key` does not show a host's state, because users may overwrite it with an older or newer key. The old state
-  comes from the node's files and the commands' own copy of the key (`host_keys.py`). The backup's URL and secret always
-  change together, and the values that the running nodes use win (`rules/backups.py`).
-- Settings come from the cluster, because a saved copy of the key goes out of date. Brokers report them to `join`
-  through a private DescribeConfigs key, and store them in each backup point (`config/cluster_settings.py`).
+- `cluster.key` does not show which key a host is using, because users may overwrite it with an older or newer key. So
+  a command reads the old state from the node's files, and from a hidden copy of the key (`host_keys.py`).
+- The backup's URL and secret always change together. If keys disagree about them, the values that the running nodes use
+  win (`rules/backups.py`).
+- A new or restored node gets its settings from the cluster, because settings in a saved key would go out of date.
+  Brokers report their settings to `join` through a private DescribeConfigs key. For a restore, they also store them in
+  each backup point (`config/cluster_settings.py`).
 
 `node_settings.py` and `units.py` build a node's files; a changed default also needs a row in `default_changes.py`.
 `client_settings.py` builds a client's files, and `client_acls.py` its ACLs. `rules/host.py` has the states of a host.

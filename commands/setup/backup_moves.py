@@ -1,14 +1,15 @@
 """Writes and reads the marker that says a backup has moved to another URL.
 
-The marker is a file in the old object store. Without it, a restore with an older copy of the cluster key would use the
-old URL, and restore outdated records.
+The cluster key, a file that the user saves for restores, contains the backup's URL. Suppose that the cluster switches
+to a new URL, and the user later restores with a key that was saved before the switch. That would restore outdated
+records from the old backup. To prevent this, the old backup gets a marker: a file that holds the new URL.
 
-The current store has no marker. Only the setup commands change markers, so a fork or a read-only restore leaves the
-backup that it reads unmarked.
+The current backup has no marker. Only the setup commands change markers. So a backup is not marked as moved when it is
+restored into a fork (a separate copy of the cluster), or restored read-only.
 
-A marker holds the new URL, and is encrypted with the backup secret of the store that it is in. If that store's secret
-is not available, as after restoring an earlier backup, the marker is written unencrypted. An unencrypted marker has the
-cluster id on a second line, because another cluster may be using the store by now.
+A marker is encrypted with the secret of the backup that it is in. That secret may be unavailable, for example after an
+earlier backup was restored, and the marker is then written unencrypted. Another cluster may be using that URL by now,
+so an unencrypted marker also has the cluster id, on a second line.
 """
 
 from __future__ import annotations

@@ -97,8 +97,8 @@ class SettingsPlanner:
     def plan_rejoin(self, reported: Mapping[int, ClusterSettings]) -> ClusterSettings:
         """Returns the keys to set in the server.properties of a node that rejoins its cluster.
 
-        `reported` has the other nodes' settings, by node id. If these settings conflict, there is only a warning,
-        because the cluster may be unavailable until this node is back.
+        `reported` has the other nodes' settings, by node id. If the other nodes disagree about a setting, the command
+        only warns. It must not fail, because the cluster may be unavailable until this node is back.
         """
         if self._present:
             return self._keep_file(reported)

@@ -1,9 +1,11 @@
 """Builds an application's settings in the format of each client library. The functions do no I/O.
 
-With their defaults, libraries look for a new leader only after a request to an unresponsive node has timed out, which
-takes up to a minute. So the generated settings make clients refresh their metadata often, and use shorter timeouts.
-Only idempotent producers get a short request timeout, because retrying a timed-out write could otherwise duplicate
-records.
+The settings speed up failover. With its defaults, a library whose leader stops responding waits for a request to time
+out before it looks for a new leader. That takes up to a minute. So the generated settings refresh the metadata often,
+and use shorter timeouts.
+
+A producer gets a short request timeout only if it is idempotent. Any other producer could duplicate records when it
+retries a write that has timed out.
 """
 
 from __future__ import annotations

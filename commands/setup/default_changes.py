@@ -1,10 +1,13 @@
-"""Lists the defaults of generated files that have changed since 0.4.0, and decides which of the changes an existing
-file gets. The functions do no I/O.
+"""Lists the defaults of generated configuration files that have changed since 0.4.0, and decides which of these changes
+to apply to an existing file. The functions do no I/O.
 
-The builders (`node_settings.py`, `units.py`) give today's defaults. Each row of `DEFAULT_CHANGES` has the default that
-earlier releases wrote for one key. If a file has neither that old default nor today's, the user has edited the key. A
-file's header records its revision, which is the number of rows already processed for that file. So each row is applied
-only once, and a user can revert its change permanently.
+An upgrade should give an existing file the new defaults, but keep the user's edits. Each row of `DEFAULT_CHANGES` names
+a key and its old default; `node_settings.py` and `units.py` have the new default. If the file still has the old
+default, the key is updated. If the file has neither default, the user has edited the key, and it is kept.
+
+The user may also set a key back to its old default after the upgrade. The next upgrade must not change that key again.
+So a file's header records how many rows have been processed for the file, and those rows are skipped from then on. This
+number is called the file's *revision*.
 """
 
 from __future__ import annotations
@@ -112,8 +115,9 @@ def read_header(text: str) -> str:
 def update_header(text: str) -> str:
     """Returns a generated file's text with its header comment replaced by this release's header.
 
-    The header records which changes of default values the file has already had. A header from a newer release is
-    therefore kept. Otherwise that release would apply its changes a second time.
+    The header records how many rows of `DEFAULT_CHANGES` have been processed for the file. If a newer release has
+    recorded more rows than this release has, the text is returned unchanged. With a lower count, the newer release
+    would later apply its rows a second time.
     """
     return text if read_revision(text) > len(DEFAULT_CHANGES) else set_header(text, format_header())
 

@@ -1,8 +1,9 @@
 """The steps of `barnabas cluster grow` that add replicas, and raise min.insync.replicas.
 
-A new replica counts towards min.insync.replicas even before it has copied the leader's log. So a topic with one replica
-and min.insync.replicas=2, as after a restore, would reject writes during the copy. The topic's min.insync.replicas is
-therefore lowered during the copy, and a file keeps the old value in case the command is interrupted.
+A topic can have one replica and min.insync.replicas=2, for example after a restore. It still accepts writes, because a
+partition never needs more in-sync replicas than it has replicas. But as soon as replicas are added, it needs two in
+sync, and would reject writes until a new replica has copied the log. So the command lowers the topic's
+min.insync.replicas during the copy. A file keeps the old value, in case the command is interrupted.
 """
 
 from __future__ import annotations

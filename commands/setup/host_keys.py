@@ -1,8 +1,11 @@
 """Finds the current cluster key among the copies that are stored on a host or given with `--key`.
 
-Users may overwrite `cluster.key` with an older or newer key, so that file does not show which key the host is using.
-Like `--key`, it is only a candidate. The setup commands keep a hidden copy of the key from which they last generated
-the host's files. The commands read the current backup settings from the generated files.
+The file `cluster.key` does not show which key the host is using, because users may overwrite it with an older or a
+newer key. So that file is only a candidate, like the key from `--key`.
+
+Two other sources show what the host is using. One is a hidden copy of the key, which the setup commands write whenever
+they generate the host's configuration files. The other is those configuration files, which have the current backup
+settings.
 """
 
 from __future__ import annotations
@@ -56,8 +59,8 @@ class HostKeys:
         self.own = installed
         """The cluster key that the host would use if `--key` were not given.
 
-        This is the key that matches the host's generated files (`installed`). But its CA comes from the file
-        cluster.key, if that file exists and does not have an older CA.
+        It is a copy of `installed`, the key that matches the host's generated files, with the CA from the file
+        cluster.key. If that file is missing or has an older CA, the CA of `installed` stays.
         """
         if stored is not None and installed is not None and not is_replaced_by(stored, installed):
             self.own = installed.with_ca_of(stored)

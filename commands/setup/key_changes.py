@@ -29,12 +29,13 @@ def plan_key_file(file: Path, key: ClusterKey, present: ClusterKey | None) -> li
 def plan_key_files(
     installation: Installation, key: ClusterKey, installed: ClusterKey | None
 ) -> tuple[list[FileChange], list[FileChange]]:
-    """Plans to write the cluster key. Returns the changes to make before the generated files are written, and the
-    changes to make afterwards.
+    """Plans to write the cluster key. Returns two lists of file changes.
 
-    The first list writes cluster.key. The second list writes a hidden copy of the key, which records the key that the
-    files were generated from. If the command is interrupted in between, the next run sees that cluster.key and the
-    hidden copy differ, and finishes the work.
+    Apply the first list before the host's configuration files are generated from the key. It writes cluster.key. Apply
+    the second list afterwards. It writes a hidden copy of the key, as a record that the configuration files match it.
+
+    If the command is interrupted between the two lists, cluster.key and the hidden copy differ. The next run sees this,
+    and finishes the work.
     """
 
     def record(content: ClusterKey) -> list[FileChange]:
@@ -52,11 +53,13 @@ def choose_node_variables(
 ) -> dict[str, str | None]:
     """Returns the variables to write to node.env for the cluster key `key`. A value of None removes the variable.
 
-    `before` has the host's previous cluster keys. If a variable still has the value from one of those keys, the user
-    has not edited it, so it is updated.
+    The variables are the backup's credentials and its secret. The user may have edited them in node.env. A variable
+    counts as unedited if it has the value from one of the host's previous cluster keys (`before`).
 
-    Credentials that the user has edited are kept until the backup's URL or secret changes. An edited backup secret is
-    always overwritten. Otherwise the saved cluster key could not decrypt the backup.
+    - An unedited variable is updated.
+    - An edited credential is kept, unless the backup's URL or secret changes.
+    - If `key` has a backup secret, that secret is written even over an edit. Otherwise the node would encrypt the
+      backup with a secret that the user's saved cluster key lacks.
     """
     present = read_settings(installation.node_variables)
     names = {name for each in before for name, value in each.node_variables.items() if present.get(name) == value}
@@ -70,8 +73,9 @@ def choose_node_variables(
 def find_unapplied_variables(installation: Installation, old: ClusterKey, key: ClusterKey) -> list[str]:
     """Returns a warning for each variable of the cluster key that is missing or different in node.env or watch.env.
 
-    Call this if it is unknown which cluster key the host's files were generated from. A difference could then mean that
-    the user edited the file, or that cluster.key was overwritten. So the files are left as they are.
+    This is for a host that has no record of the cluster key from which these two files were generated. On such a host,
+    a difference has two possible causes: the user has edited the variable, or has overwritten cluster.key with another
+    key. The command cannot tell which value is wanted, so it warns and leaves the variable as it is.
     """
     files = [(installation.watch_variables, old.watch_variables, key.watch_variables)]
     if old.backup == key.backup:

@@ -1,8 +1,10 @@
-"""Keeps the dynamic settings of a retired node or disk from applying to its successor.
+"""Keeps a new node or disk from inheriting the dynamic settings of the one that it replaces.
 
-Kafka stores dynamic settings by broker id, and cordons by directory path. So a new machine or disk with the same id or
-path inherits them. These settings can be changed only while the broker runs, so they are removed after the new node or
-disk has started.
+Kafka stores dynamic settings by broker id. One of them lists the paths of the cordoned log directories, which get no
+new replicas. So a new machine inherits the settings of an old one with the same id, and a new disk inherits the cordon
+of an old one at the same path.
+
+A broker's dynamic settings can be changed only while it runs. So they are removed after the new node has started.
 """
 
 from __future__ import annotations
@@ -29,10 +31,12 @@ _ALL: Final = "*"
 
 
 def plan_removal(setup: NodeSetup, directories: LogDirectories, *, is_new_member: bool = False) -> None:
-    """Plans to remove the dynamic settings that a former node with this id, or a former disk at this path, has left.
+    """Plans to remove the dynamic settings that this node would inherit from an earlier node or disk.
 
-    The only such setting of a disk is its cordon, which keeps new replicas off the disk. The cordon is removed only if
-    the disk has yet to be formatted. Add this step after the step that starts the node.
+    A new node with no formatted disk loses all settings that are stored for its id. On any other node, only the cordons
+    of the disks that the plan will format are removed. (A cordon keeps new replicas off a log directory.)
+
+    Call this after adding the plan step that starts the node.
     """
     if is_new_member and not directories.formatted:
         text = f"Remove any settings that an earlier node {setup.node.id} has left"
@@ -45,8 +49,8 @@ def plan_removal(setup: NodeSetup, directories: LogDirectories, *, is_new_member
 def warn_of_cordon(setup: NodeSetup) -> None:
     """Warns if the node or one of its log directories is cordoned, and so gets no new replicas.
 
-    The cordon is not removed, because a repeated setup command cannot tell a new disk from a disk that was
-    decommissioned on purpose.
+    The cordon may be left over from an earlier disk, or the user may have decommissioned the current disk on purpose. A
+    setup command that finds the disk already formatted cannot tell which, so it does not remove the cordon.
     """
     node_id = setup.node.id
     try:

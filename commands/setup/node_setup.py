@@ -316,13 +316,13 @@ class NodeSetup:
             self.installation.give_to_service(each)
 
     def plan_start(self, files: PlannedFiles, *, has_new_data: bool) -> None:
-        """Adds the plan step that gets the node running. A stopped node is started. A running node is restarted if its
-        files have changed, and is otherwise only checked for readiness.
+        """Adds the plan step that gets the node running:
 
-        Set `has_new_data` if an earlier step stops the node and fills its directories (`plan_new_data`).
-
-        A restart waits until the node can stop without an outage. If the quorum needs this node, an outage is
-        unavoidable, so the restart does not wait.
+        - A stopped node is started. Set `has_new_data` if an earlier step will stop the node to fill its directories
+          (`plan_new_data`).
+        - A running node is restarted if its files have changed. The restart waits until the node can stop without an
+          outage. It does not wait if the quorum needs this node, because an outage is then unavoidable.
+        - Any other running node is only checked for readiness.
         """
         if has_new_data or not self.was_running:
             self.plan.add(f"Start node {self.node.id}", self.start_and_wait)
@@ -378,16 +378,15 @@ class NodeSetup:
         return missing
 
     def wait_unless_quorum_is_down(self, required: Sequence[str] = ()) -> list[str]:
-        """Waits until the started node is ready, unless it cannot become ready yet.
+        """Waits until the started node is ready, and returns an empty list.
 
-        Returns an empty list once the node is ready. If the quorum has no leader, or a controller in `required` is
-        down, the method does not wait, and returns the addresses of the controllers that are down.
-
-        Counting the controllers that respond would not show whether there is a quorum, because the cluster key's list
-        of controllers may be outdated. So the controllers are asked whether they have a leader.
+        The node cannot become ready while the quorum has no leader, or while a controller in `required` is down. In
+        these cases the method does not wait, and returns the addresses of the controllers that are down.
         """
         controllers = {*self.key.controllers, *required}
         missing = self._find_missing(controllers)
+        # The key's list of controllers may be outdated, so counting those that respond would not show whether there is
+        # a quorum. They are asked whether they have a leader instead.
         if missing and ({*missing} & {*required} or not has_active_controller(self.key, controllers - {*missing})):
             self._check_running()
             return missing

@@ -1,8 +1,10 @@
 """`barnabas replace-key`: replaces a leaked cluster key, including its CA and every generated password.
 
-No node ever trusts both CAs, so a cluster is down until most of its voters have the new key. The passwords change
-before the nodes restart. The restarts then close all connections that used the old passwords, even on nodes that do not
-revoke sessions.
+The user runs the command on each host in turn. A node trusts either the old CA or the new one, never both. So the
+cluster is down during the change, until a majority of its voters have the new key.
+
+The command changes the passwords first, and restarts the nodes afterwards. The restarts close every connection that has
+logged in with an old password, even on a node that does not close such connections by itself.
 """
 
 from __future__ import annotations
@@ -138,11 +140,11 @@ def _plan_client_folders(
 
 
 def _end_tokens(setup: NodeSetup, missing: list[str]) -> None:
-    """Revokes all delegation tokens. This is done by storing the built-in users' passwords again, which revokes the
-    tokens as a side effect.
+    """Revokes all delegation tokens, by storing the built-in users' passwords again. Storing a super user's password
+    makes the controller remove every token.
 
-    Does nothing if `missing` lists controllers that do not accept the new cluster key yet. Until every node has
-    restarted, anyone with the old key could create new tokens anyway.
+    `missing` lists the controllers that do not accept the new cluster key yet. If there are any, nothing is revoked. It
+    would be too early: anyone with the old key can create new tokens until every node has restarted with the new key.
     """
     if not missing:
         with setup.connect() as client:

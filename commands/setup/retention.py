@@ -36,11 +36,11 @@ def _store_retention(setup: NodeSetup, value: str) -> None:
 
 
 def describe_hold(setup: NodeSetup) -> list[str]:
-    """Returns a warning for the command's summary if the node has suspended retention, and otherwise no lines.
+    """Returns a warning for the command's summary if retention is on hold on the node, and otherwise no lines.
 
-    Retention is suspended if the node has data whose former retention settings are unknown. Setting a cluster-wide
-    retention ends the suspension without changing server.properties, so this function asks the running node instead of
-    reading that file.
+    Retention is put on hold if the node has data whose former retention settings are unknown. The hold is set in
+    server.properties, but that file does not show whether it still applies: a dynamic, cluster-wide retention setting
+    ends the hold too. So this function asks the running node.
     """
     with setup.connect() as client:
         if not is_held(read_broker_settings(client, setup.node.id)):

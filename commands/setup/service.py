@@ -70,11 +70,11 @@ def _read_pending_choice(installation: Installation) -> HistoryChoice | None:
 
 
 def _list_awaited(choice: HistoryChoice | None) -> list[str]:
-    """Returns a list with the address of the controller that this node must reach before it can start, or an empty
-    list.
+    """Returns a list with the address of the controller that this node must reach before it can start, or an empty list
+    if there is no such controller.
 
-    A node waits for a particular controller after `barnabas keep-history`, which declares that controller's metadata
-    log to be the valid one. A majority of the other controllers is then not enough for the node to start.
+    When the nodes' metadata logs have diverged, the user runs `barnabas keep-history` to choose the controller whose
+    log is kept (`choice`). This node then waits for that controller, even if a majority of the other controllers is up.
     """
     if choice is None or CONTROLLER not in choice.awaited_addresses:
         return []

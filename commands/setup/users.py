@@ -23,10 +23,11 @@ from protocol.internal_topics import REGISTRY_GROUP_ID, SCHEMAS_TOPIC
 from protocol.sasl.scram import SCRAM_SHA_512
 
 _SERIALS: Final = range(1, 800)
-"""The possible serial numbers of a cluster key.
+"""The possible serial numbers of a cluster key. The serial number grows with each `replace-key`.
 
-The setup commands encode the serial number in the SCRAM iteration count of the built-in users. Other counts, such as
-5000 or 8192, decode to a number outside this range. Such a count shows that somebody has set the password by hand.
+The setup commands store it in the cluster: a built-in user's SCRAM iteration count is GENERATED_ITERATIONS plus the
+serial number. A password that was set by hand has a count such as 5000 or 8192. That would give a serial number outside
+this range, so it is not mistaken for one.
 """
 BUILT_IN_USERS: Final = (ADMIN_USER, REGISTRY_USER)
 SCHEMAS: Final = Pattern(ResourceType.TOPIC, SCHEMAS_TOPIC, PatternType.LITERAL)

@@ -1,13 +1,14 @@
 """Chooses an SQL column type for each field of the loaded values, and warns if a column cannot represent all values.
 
-A few values of a field may have another type than the rest. They count as outliers if there are at most five of them,
-or if they are at most a tenth of all values. But they never count as outliers if they are more than a third of all
-values. DuckDB's `json_transform` would silently convert outliers, for example `true` to 1. So a field with outliers is
-extracted as JSON first, and then converted by an expression that makes the outliers NULL.
+A field may hold numbers in most records, but `true` in a few. If the values of another type are rare enough
+(`fields.is_few`), they count as outliers, and the column gets the type of the other values. The outliers become NULL.
+DuckDB's `json_transform` would silently convert them instead, for example `true` to 1. So a field with outliers is
+extracted as JSON first, and then converted by a separate expression.
 
-If field names differ only in letter case, the column gets the more frequent spelling. Some values become a struct only
-if the query names their fields, and otherwise stay JSON: recursive values, Protobuf's `Struct`, untyped maps, and
-objects with over 500 fields.
+If field names differ only in letter case, the column gets the more frequent spelling.
+
+Recursive values, Protobuf's `Struct`, untyped maps and objects with over 500 fields normally stay JSON. They become a
+struct only if the query names their fields.
 """
 
 from __future__ import annotations

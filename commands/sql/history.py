@@ -1,8 +1,11 @@
 """Tracks how the type of a field changes through the later versions of its schema. Does no I/O.
 
-Comparing every pair of versions would be too slow. Instead, each version is matched against one combined summary of all
-later versions, so the work grows only with the total size of the schemas. Nested fields are matched on first use,
-because types may be recursive.
+To convert an old value, each field of its schema version must be matched with the same field in the later versions.
+Comparing every pair of versions would be too slow. So the versions are processed from newest to oldest. Each one is
+matched against a summary of all later versions, and is then added to that summary. The work grows only with the total
+size of the schemas.
+
+Nested fields are matched on first use, because types may be recursive.
 """
 
 from __future__ import annotations
@@ -29,9 +32,9 @@ class _summary(Generic[T]):
     """A decorator like `cached_property`, for a property of `History` that summarizes one schema version and all newer
     ones.
 
-    The decorated method's argument is the same property's value for the next newer version, or None if there is no
-    newer version. The values are computed in a loop rather than recursively, because a subject can have more versions
-    than Python's recursion limit allows.
+    The decorated method builds the summary step by step. It receives the summary of the newer versions, or None if
+    there are none, and adds its own version. The decorator calls the method for each version, from newest to oldest. It
+    uses a loop, because a subject can have more versions than Python's recursion limit allows.
     """
 
     def __init__(self, compute: Callable[[History, T | None], T]) -> None:
@@ -145,7 +148,7 @@ class RecordFields:
         self.histories: dict[int, History] = {}
         """Each field's types across the schema versions, by field id. The fields of the newest version come first.
 
-        Versions are added from newest to oldest. Each `History` starts at the oldest added version that has the field.
+        A field's `History` starts at the oldest version that has the field, among the versions added so far.
         """
         self.own: dict[int, History] = {}
         """The histories of the fields that exist in the oldest schema version added so far, by field id."""
@@ -173,11 +176,18 @@ class RecordFields:
         return result
 
     def _match(self, members: Mapping[str, FieldType]) -> dict[str, int]:
-        """Finds out which field of the newer schema versions each field in `members` has become.
+        """Matches the fields of an older schema version (`members`) with the fields of the newer versions.
 
-        Returns the newer field's id by the old field's name. The rules are tried in this order: (1) the same Protobuf
-        field number; (2) the same name, unless a field lists that name as an alias; (3) an Avro alias; (4) the same
-        name. So, as in Avro's specification, a renamed field wins over a new field that reuses the old name.
+        Returns the id of the matching newer field, by the older field's name. The first rule that finds a newer field
+        applies:
+
+        1. The field has the same Protobuf field number.
+        2. The field has the same name, and no field lists that name as an Avro alias.
+        3. The field lists the name as an Avro alias.
+        4. The field has the same name.
+
+        Suppose that `a` was renamed to `b` with the alias `a`, and a new field `a` was added. The old `a` then matches
+        `b`, as in Avro's specification.
         """
 
         def find_unchanged(name: str) -> int | None:

@@ -82,8 +82,8 @@ class Resolution:
     def branches(self) -> dict[str, Branch]:
         """The conversion for each branch of the union, by the branch's label in the writer's schema.
 
-        A union may be shown as a struct or as the table's columns. In that case, branches that only the newest schema
-        version has are included too.
+        If the query sees the union as a struct or as the table's columns, the result also has the branches that the
+        newest schema version has added.
         """
         found = {label: self._branch(each) for label, each in self._history.branches.own.items()}
         if self.layout and (self.layout.is_struct or not self.path):
@@ -127,8 +127,8 @@ class Resolution:
     def _find_layout(self) -> UnionLayout | None:
         """Returns how to present an Avro union field to the query, or None if the field is not a union.
 
-        The field also counts as a union if the query selects a branch of it by name. This covers schema versions in
-        which a single type has replaced the union.
+        A field may have been a union in older schema versions, and have a single type now. A query can still select
+        that type by its branch name, as in `u.Sold`. If it does, the field is treated as a union.
         """
         is_union = self._history.is_ever_union
         if not is_union and (self._writer.kind is Kind.MAP or not self.usage.next_steps):

@@ -1,8 +1,10 @@
 """Collects which types occur in each field, from schemas and from JSON values. Does no I/O.
 
-A `Shape` records which types have been seen, but not how often. So for most records, one fast compiled check confirms
-that the record has no new field or type. Where several types occur in a field, `columns.py` counts the values of each
-type, and chooses one type.
+A `Shape` records which types have been seen, but not how often. So a record changes the shape only if it has a new
+field or type. Most records have neither, and one fast compiled check is enough to skip them.
+
+Counts are needed only for a field with several types. `columns.py` then counts the values of each type, and chooses one
+type.
 """
 
 from __future__ import annotations
@@ -58,7 +60,8 @@ _TEXT_TYPES: Final = {
 class _Subscripts(Enum):
     """Whether `x[n]` counts from 0 (as in JSON) or from 1 (as in SQL lists) for the arrays inside a field.
 
-    Nested unions and recursive records were plain JSON up to release 0.6.0, so arrays inside them still count from 0.
+    Up to release 0.6.0, nested unions and recursive records were plain JSON, so queries counted from 0 in the arrays
+    inside them. These arrays still count from 0, so that those queries keep their meaning.
     """
 
     UNDECIDED = auto()

@@ -1,6 +1,7 @@
 """Keeps loaded rows in temporary Parquet files.
 
-DuckDB works on 2,048 rows at a time, however large they are, but never on rows of two files at once. So the size of a
+The rows are split over many files to limit DuckDB's memory use. DuckDB scans 2,048 rows at a time, however large they
+are, so large records could exhaust its memory. But it never takes these rows from more than one file. So the size of a
 file bounds the memory of a scan.
 """
 

@@ -1,11 +1,12 @@
-"""Decides, without I/O, how the values of an Avro union are presented to a query: as columns, a struct, a scalar or
-JSON.
+"""Decides how the values of an Avro union are presented to a query: as columns, a struct, a scalar or JSON. Does no
+I/O.
 
-The layout depends on how the query uses the union:
-
-    the record's whole value    the fields of all its records are the table's columns
-    `u.total`, `u.Sold.total`   a struct of the fields of all its records, and of branches under their names
-    `u`, `u->>'total'`          a scalar if all branches are scalars, and otherwise JSON in the form of `consume`
+- If the union is the Kafka record's whole value, the table has a column for each field of each branch that is an Avro
+  record.
+- If the query selects a part of a union field `u`, as in `u.total` or `u.Sold.total`, then `u` is a struct. The struct
+  has the fields of all record branches (`total`), and the branches that the query names (`Sold`).
+- If the query uses `u` as a whole, as in `u` or `u->>'total'`, then `u` is a scalar if all its branches are scalars.
+  Otherwise it is JSON, in the form that `consume` prints.
 """
 
 from __future__ import annotations
@@ -46,8 +47,9 @@ class UnionLayout:
     def find_names(self, branches: History) -> list[str]:
         """Returns the branch names that the query uses for this union, such as `Sold` for `u.Sold.total`.
 
-        The names are spelled as in the query, and letter case normally does not matter. But if the union has both a
-        branch `Sold` and a record field `sold`, only `Sold` selects the branch.
+        The names are spelled as in the query. Letter case is normally ignored, so `u.sold` selects the branch `Sold`
+        too. But if one of the union's records has a field `sold`, then `u.sold` selects that field, and only `u.Sold`
+        selects the branch.
         """
         names = {}
         for step in sorted(self._steps):

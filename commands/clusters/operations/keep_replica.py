@@ -167,11 +167,11 @@ class _Planner:
         return PartitionWork(name, topic_id, partition, plan, source, stores_choices, self._discards, discarded)
 
     def _must_discard(self, broker: int, reply: RecopyReply, size: int) -> bool:
-        """Whether the broker must delete its old log of the partition, to make room for copying `size` bytes from the
-        chosen replica.
+        """Whether `broker` must delete its old log of the partition, because it has no room for `size` more bytes.
 
-        Deleting the log requires --discard, and a broker release that supports this option. Raises CannotKeepError if
-        the log would have to be deleted, but one of these conditions is not met.
+        `size` is the space needed to copy the replica that the user chose to keep, plus the space for the copies that
+        are already planned in the same log directory. Raises CannotKeepError if there is no room and the log cannot be
+        deleted. Deleting it requires --discard, and a broker whose release supports that option.
         """
         if reply.usable_bytes is None or size <= reply.usable_bytes:
             return False
@@ -208,13 +208,12 @@ def _describe_holders(works: Sequence[PartitionWork]) -> list[str]:
 
 
 def _wait_until_equal(client: Client, resolved: Mapping[TopicPartition, int], attempts: Attempts) -> None:
-    """Waits until the brokers report that the repaired replicas are equal. Gives up when the reports stop changing.
+    """Waits until the brokers stop reporting differences between the replicas of the repaired partitions.
 
-    Each partition whose replicas still differ is added to `attempts` as a failure.
-
-    `resolved` maps each partition to the offset at which its replicas differed before the repair. Brokers may keep
-    reporting that offset for a while. A report for a later offset may be stale too, so the brokers get time to compare
-    the replicas again.
+    `resolved` maps each repaired partition to the offset at which its replicas differed. A report does not prove that
+    the repair has failed: brokers may keep reporting that offset, or a later one, until they have compared the replicas
+    again. So the function gives up only when no new report has arrived for a while. It then adds each partition that is
+    still reported to `attempts`, as a failure.
     """
     rows: list[ReplicaDifference] = []
     changed_s, line_due_s = 0.0, time.monotonic() + LINE_INTERVAL_S

@@ -1,9 +1,13 @@
 """Carries out the plan of `barnabas cluster keep-replica` for one partition.
 
-1. The chosen replica becomes the leader. All brokers are told, because the choice affects the backup.
-2. The leader saves any records that tiered storage lacks, because local retention resumes after the repair.
-3. The other replicas copy the leader's log, and keep their old logs beside the copy (`broker/repair/recopy.py`).
-4. Replicas without room for both logs are removed from the partition, and added again.
+The partition's replicas hold different records, and the user has chosen the replica to keep. The steps are:
+
+1. The chosen replica becomes the leader. Every broker is told of the choice, because it affects the backup.
+2. For a tiered topic, the leader sets aside those of its records that tiered storage lacks. Local retention resumes
+   after the repair, and would otherwise delete them.
+3. The differing replicas copy the leader's log. Each keeps its old log beside the copy (`broker/repair/recopy.py`).
+4. A replica without room for both logs is instead removed from the partition, which deletes its old log. It is then
+   added again.
 """
 
 from __future__ import annotations
@@ -115,11 +119,12 @@ def keep_side(client: Client, work: PartitionWork) -> Iterator[Row]:
 
 
 def _discard_logs(client: Client, work: PartitionWork) -> None:
-    """Makes the brokers in `work.discarded` delete their logs of the partition. To do so, removes their replicas from
-    the partition and then adds them again.
+    """Makes the brokers in `work.discarded` delete their logs of the partition, by removing their replicas from the
+    partition and then adding them again.
 
-    The replicas are removed together, not one by one. While any differing replica remains, uploads to tiered storage
-    are paused. The leader's local log could then stay too large to copy.
+    All these replicas are removed at once. Uploads to tiered storage are paused as long as any replica differs from the
+    leader, and so the leader's local log cannot shrink. If the replicas were replaced one by one, the first would have
+    to copy that whole log, which may be too large.
     """
     name, replicas = work.name, work.before.replicas
     remaining = [each for each in work.plan.order if each not in work.discarded]
@@ -204,12 +209,12 @@ def _elect_source(client: Client, work: PartitionWork) -> Partition:
 
 
 def _announce_choice(client: Client, work: PartitionWork) -> RecopyLog:
-    """Elects the chosen replica as the partition's leader, and tells all brokers that the user has chosen to keep it.
+    """Makes the replica that the user chose to keep the partition's leader, and tells every broker about the choice.
 
-    Brokers without a replica are told too. Otherwise they could report the backup as ok before the backup has the
-    chosen replica's records.
+    Even a broker without a replica of the partition is told. Otherwise it could report the cluster's backup as ok
+    before the backup has the chosen replica's records.
 
-    Returns the RecopyLog request to use in the new leader epoch.
+    Returns a RecopyLog request for the partition, with the new leader and leader epoch filled in.
     """
     call = build_call(work.topic_id, _elect_source(client, work), work.plan.offset)
     for broker in work.stores_choices:

@@ -59,10 +59,11 @@ def client_of_quorum(options: argparse.Namespace) -> Client:
 
 
 def watch_for_rejoining(client: Client, nodes: Set[int]) -> set[int]:
-    """Watches the quorum for a few seconds, and returns which of the removed `nodes` have become voters again.
+    """Watches the quorum for a few seconds after `nodes` were removed from its voters. Returns those that have become
+    voters again.
 
-    Predicting this from the nodes' auto-join setting would not work, because brokers do not report a dedicated
-    controller's settings.
+    A controller with auto-join enabled makes itself a voter again. The command cannot simply read that setting, because
+    brokers do not report the settings of a dedicated controller.
     """
     rejoined: set[int] = set()
     deadline_s = time.monotonic() + REJOIN_S

@@ -1,9 +1,14 @@
-"""Decides which backup is the current one, when a host's cluster keys and configuration files refer to different
-backups.
+"""Decides which backup is the current one, when a host's cluster keys and configuration files name different backups.
 
-A backup's URL and secret are always taken from the same cluster key. The backup that the running nodes use wins. If
-that does not settle it, the "backup has moved" markers in the stores decide. The keys' revision numbers are the last
-resort, because they depend on the hosts' clocks.
+The rules are tried in this order:
+
+1. The backup that the running nodes use wins.
+2. A backup loses if the secret in its cluster key does not open it.
+3. A backup loses if a "backup has moved" marker in its object store leads to another of the backups.
+4. The backup with the highest revision number in its cluster key wins. This is the last resort, because revision
+   numbers depend on the hosts' clocks.
+
+A backup's URL and secret are always taken from the same cluster key.
 """
 
 from __future__ import annotations
@@ -51,11 +56,12 @@ def read_reported(settings: Mapping[str, str]) -> ReportedBackup:
 
 
 def select_running(keys: Sequence[ClusterKey], running: Sequence[ReportedBackup]) -> list[ClusterKey]:
-    """Returns the cluster keys whose backup URL and secret match those of some running node.
+    """Returns those of the cluster `keys` whose backup URL and secret are in use on a running node.
 
-    Several backups can match while a change of the backup is being rolled out. If no key matches, the result is a copy
-    of the newest key, with the backup URL that the nodes use. SetupError is raised instead if that URL may need a
-    different secret or different credentials.
+    The returned keys can name different backups, if some nodes have switched to a new backup and others have not.
+
+    If none of the keys matches, the function returns a copy of the newest key with the nodes' backup URL. But the
+    backup at that URL may need a secret or credentials that the key lacks. In that case, SetupError is raised.
     """
     if matching := [key for key in keys if any(each.matches(key) for each in running)]:
         return matching

@@ -5,8 +5,9 @@
     WITHOUT_DATA --join--> SET_UP
     WITHOUT_DATA --init --restore--> RESTORING --> SET_UP
 
-A lost disk leads to WITHOUT_DATA, and a lost file to INCOMPLETE. No command leads back to EMPTY or FOUNDING, the only
-states in which a disk is formatted for a new cluster.
+A host that loses its data disk is WITHOUT_DATA. A host that loses its cluster key or its server.properties is
+INCOMPLETE. `init` formats a disk for a new cluster only in the states EMPTY and FOUNDING, and no command leads back to
+these two.
 """
 
 from __future__ import annotations

@@ -71,8 +71,8 @@ def check_remaining_disks(
 ) -> None:
     """Checks a node that has lost its metadata log, but still has partitions in the log directories `folders`.
 
-    Raises SetupError if the cluster does not know the node. The partitions must then be from before the cluster was
-    restored, or before the node was removed.
+    Raises SetupError if the node is not a member of the cluster. That happens if the node was removed, or if the
+    cluster was restored without it. In both cases, its partitions are outdated.
     """
     if folders and node_id not in cluster.members:
         raise SetupError(
@@ -107,11 +107,12 @@ def needs_controller(node_id: int, cluster: Membership) -> bool:
 
 
 def needs_vote(node: NodeSpec, cluster: Membership, *, is_requested: bool) -> bool:
-    """Whether `join` should make the node a voter of the quorum.
+    """Whether `join` should make a controller node a voter of the quorum. This depends on the current number of voters:
 
-    The answer is no while the quorum has one voter, because two voters tolerate no more failures than one.
-    `cluster grow` later adds the second and third voter together. Once there are three voters, the answer is yes only
-    for an existing voter, or if the user asked for it (`is_requested`).
+    - One: no, because two voters tolerate no more failures than one. `cluster grow` later adds the second and the third
+      voter together.
+    - Two: yes.
+    - Three or more: only if the node is a voter already, or if the user has asked for it (`is_requested`).
     """
     voters = cluster.votes.voters
     is_wanted = is_requested or node.id in voters or len(voters) < len(VOTER_IDS)

@@ -103,11 +103,14 @@ def check_all_can_encrypt(settings: Mapping[int, Mapping[str, str]]) -> None:
 
 
 def choose_restored_key(saved: ClusterKey, own: ClusterKey, backup_serial: int, unused: ClusterKey) -> ClusterKey:
-    """Returns the cluster key for a restored cluster. This is normally the key that the user has `saved`.
+    """Returns the cluster key for a restored cluster. This is normally `saved`, the key that the user has saved.
 
-    The backup, or the host's `own` key, may have a higher serial number than `saved`. This means that `replace-key` was
-    run later, so the CA in `saved` may have leaked and must not be used. The result then gets the CA of `own`. If `own`
-    also has a lower serial number than the backup, the result gets the CA of `unused`, a newly generated key.
+    But `replace-key` may have run after the user saved that key. The saved CA may then have leaked, and must not be
+    used. Each `replace-key` raises the key's serial number, so this case shows as a higher serial number in the backup
+    (`backup_serial`) or in the key on this host (`own`).
+
+    The result is then a copy of `saved` with another CA. It gets the CA of `own` if that key is at least as new as the
+    backup. Otherwise it gets the CA of `unused`, a newly generated key.
     """
     serial = max(backup_serial, own.serial)
     if serial <= saved.serial:

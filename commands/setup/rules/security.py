@@ -1,8 +1,10 @@
-"""Decides which keys in the `--settings` file may change the security settings that `init` and `join` generate.
+"""Finds the keys in a `--settings` file that would override the security settings that `init` and `join` generate.
 
-The file may be the whole server.properties of a former node. Its security settings are then outdated, and the generated
-ones replace them. Security settings in any other `--settings` file are the user's deliberate choice, so they are
-applied.
+What happens to these keys depends on the file:
+
+- If it is the whole server.properties of a former node, its security settings are outdated. They are ignored, and the
+  generated ones stay.
+- In any other file, security settings are the user's deliberate choice, so they are applied.
 """
 
 from __future__ import annotations

@@ -21,11 +21,14 @@ _SECURITY_PREFIXES: Final = ("ssl.", "sasl.", "allow.everyone.", "java.security.
 def adapt_settings(
     reported: ClusterSettings, generated: Mapping[str, str], listeners: Collection[str]
 ) -> dict[str, str | None]:
-    """Adapts the cluster settings that another node has `reported` for use on this node.
+    """Adapts the cluster settings that another node has `reported`, for use on this node.
 
-    Settings of listeners that this node lacks are dropped. `generated` has the settings that this release generates for
-    this node. A generated value replaces a reported value that is an older release's default. Generated values also
-    fill in most of the missing settings.
+    `generated` has the settings that this release generates for this node, and `listeners` has this node's listeners.
+
+    - A setting for any other listener is dropped.
+    - A value that is an older release's default is replaced by the generated value.
+    - A missing setting gets the generated value, with a few exceptions that users may remove on purpose.
+    - If the other node was set up by hand, its security settings are dropped, and all generated values apply.
     """
     settings = {
         name: value
