@@ -1,19 +1,20 @@
 """Fault injection between the node and its clients.
 
-Every client request passes through here before dispatch. A fault fails the request, delays it or drops its response.
-While the node is partitioned from clients, requests and pending responses wait, like retransmitted packets.
+Every client request passes through here before dispatch. Other nodes and the test API use a separate listener, which
+has no faults.
 
-Other nodes and the test API use a separate listener without faults.
+A fault fails a request, delays it, or closes its connection. A test can also cut the node off from its clients.
+Requests and pending responses then wait until the node is reconnected, like retransmitted packets.
 
-If a test adds several faults for one API, they are applied in the order in which they were added. A request that one
-fault has delayed can still be failed or disconnected by another fault. In a cluster, each node counts a fault's `times`
-separately.
+Details that matter to a test:
 
-Clearing the faults does not release a request that is already delayed. The connection of such a request is closed at
-the end of the test.
-
-If a test adds a fault while a node is paused or down, the node receives the fault before `resume` or `start` returns.
-But the node may serve a waiting client before the fault arrives.
+- If several faults match a request, the one that was added first applies. After a delay, another fault can still fail
+  the request or close its connection.
+- In a cluster, each node counts separately how many `times` a fault has applied.
+- Clearing the faults does not shorten a delay that has begun. If a request is still delayed at the end of the test, its
+  connection is closed.
+- A node that is paused or down receives a new fault when it runs again, before `resume` or `start` returns. A client
+  that was waiting for the node may be served before the fault arrives.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Simulates network partitions between nodes, without privileges on the host.
 
-The event loop simulates the partition, which is called a *cut*. Writes are buffered, nothing is read, new connections
-hang, and neither side is notified. When the cut ends, everything resumes, as it does after TCP retransmissions. Each
-node blocks only the connections that it has opened itself.
+A simulated partition is called a *cut*. Each node's event loop applies the cut to the connections that this node opens.
+During a cut, writes are buffered, nothing is read, new connections hang, and neither side gets an error. When the cut
+ends, the traffic continues, as it does after TCP retransmissions.
 """
 
 from __future__ import annotations

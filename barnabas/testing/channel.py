@@ -1,7 +1,8 @@
-"""The control channel to a test node: a socket pair. The node inherits one end of the pair.
+"""The control channel to a test node: a socket pair, one end of which the node inherits.
 
-Each request gets a new socket pair. One end of the new pair is passed to the node over the channel. So threads and
-forked processes can send requests concurrently. None of them receives another's response, and one that dies during a
+Several threads and forked processes may send requests at the same time, so the requests do not travel on the channel
+itself. The sender creates a new socket pair for each request, and passes one end to the node over the channel. The
+request and its response use that new pair. So no sender receives another's response, and a sender that dies during a
 request does not affect the others.
 """
 

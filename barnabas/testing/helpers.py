@@ -1,12 +1,15 @@
 """The methods that `Broker` and `Cluster` share: writing and reading records, inspecting groups, injecting faults.
 
-They use the nodes' control channel, so injected faults do not affect them. They may be called from a coroutine. Only
-the methods that wait for clients (`wait_for_records`, `wait_until_consumed`) have async variants.
+The methods use the nodes' control channel, so injected faults do not affect them. They may be called from a coroutine.
+Only the methods that wait for clients (`wait_for_records`, `wait_until_consumed`) have async variants.
 
-Like consumers, `records` and `lag` see only replicated records. They wait up to a second for the replication of records
-that were written with `acks=1`. `wait_until_consumed` does not return while the topic has unreplicated records. Reads
-also wait for a new leader, or for a transaction commit to complete, and raise `BrokerError` after 15 seconds. The
-variable BARNABAS_TEST_TIMEOUT_FACTOR multiplies these times, and every `timeout`.
+Like a consumer, the methods see only replicated records, and so they sometimes have to wait:
+
+- A record written with `acks=1` may not be replicated yet. `records` and `lag` wait up to a second for it.
+- `wait_until_consumed` does not return while the topic has unreplicated records.
+- During a leader election or the commit of a transaction, a read waits up to 15 seconds, and then raises `BrokerError`.
+
+The variable BARNABAS_TEST_TIMEOUT_FACTOR multiplies these times, and every `timeout` argument.
 """
 
 from __future__ import annotations

@@ -40,9 +40,10 @@ These variables would slow the node down, turn its warnings into errors, or put 
 def defers_to_bundled_copy() -> bool:
     """Whether this copy of the testing package should use the classes of `barnabas.testing` instead of its own.
 
-    That is the case if this copy is the separate `pytest_barnabas` distribution, and the full `barnabas` package is
-    installed too. Both import names must then give the same classes. Otherwise `except BrokerError` might miss the
-    error, depending on which plug-in pytest loaded.
+    The testing package is shipped twice: as `barnabas.testing`, and as the separate distribution `pytest_barnabas`. If
+    both are installed, a test could import `BrokerError` from one copy while pytest has loaded the fixtures of the
+    other. `except BrokerError` would then miss their errors. So this returns True in `pytest_barnabas` if
+    `barnabas.testing` is installed too.
     """
     package = None if _IS_BUNDLED else _package_folder("barnabas")
     if package is None or not (package / "testing").is_dir():

@@ -130,10 +130,10 @@ class Read(LeaderRequest):
 
 @dataclass
 class Committing(LeaderRequest):
-    """Requests the transactional ids whose commit is not yet visible in `written_topic`.
+    """Requests the transactional ids of the transactions that are being committed to `written_topic`.
 
-    The transaction coordinator on this node has decided to commit these transactions, but may not have written their
-    commit markers to that topic yet.
+    This node's transaction coordinator has decided to commit these transactions. But it may not have written their
+    commit markers to the topic yet, so their records may still be invisible.
     """
 
     written_topic: str

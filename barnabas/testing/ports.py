@@ -1,10 +1,12 @@
 """Reserves free loopback ports for a node, and keeps them reserved while the node is down.
 
-The kernel may give an ephemeral port to another process as soon as no socket is bound to it. So this module keeps a
-socket bound to the port, without listening. Linux still lets the node bind that port and listen on it.
+The kernel may give an ephemeral port to another process as soon as no socket is bound to it. On Linux, this module
+prevents that by keeping its own socket bound to the port, without listening. The node can still bind the same port and
+listen on it.
 
-Other systems cannot bind an address twice. On those systems, the port is chosen outside the ephemeral range. The UDP
-port with the same number is bound, to tell other test runs that the port is taken.
+Other systems do not allow that second bind. There, the module picks a port outside the ephemeral range, which the
+kernel never hands out by itself. Another test run could still pick the same port. So the module also binds the UDP port
+with that number, and test runs skip a port whose UDP port is taken.
 """
 
 from __future__ import annotations

@@ -1,14 +1,16 @@
 """Starts, queries and stops the process of one test node.
 
-The node has its own process, so that blocking clients work and this project's packages, with names such as `config`,
-never collide with the user's. The node is controlled over an inherited socket pair (`channel.py`). When the test's end
-of the pair closes for any reason, the node removes its files and exits.
+The node runs in a separate process for two reasons: a blocking client in a test cannot block the node, and this
+project's packages, with names such as `config`, cannot collide with the user's. The test process controls the node over
+an inherited socket pair (`channel.py`). When the test process's end of the pair closes for any reason, the node removes
+its files and exits.
 
-The node has its own process group, so that Ctrl-C reaches only the tests. The node stays in the test process's session.
-If the test process dies, the kernel therefore resumes a paused node, which can then exit.
+The node has its own process group, so that Ctrl-C reaches only the tests. But it stays in the session of the test
+process. This matters if the test process dies while the node is paused: the node's process group becomes orphaned, and
+the kernel sends it SIGCONT. The node can then exit.
 
-Forked test processes can query, pause and kill the same node. Only the process that started the node stops it, because
-pytest also tears down fixtures in forked children.
+Forked children of the test process can query, pause and kill the node. But pytest also tears down fixtures in these
+children, which must not stop the shared node. So a teardown stops the node only in the process that started it.
 """
 
 from __future__ import annotations

@@ -1,8 +1,9 @@
 """Reads records, offsets and groups from the nodes that have the current state.
 
-Not every node has the current state. After a fault, an isolated node still answers from its old state, and a new leader
-does not yet know what was committed. So each query goes to the leaders with the newest epoch, and is repeated until all
-these leaders are ready.
+After a fault, two kinds of nodes would give outdated answers. An isolated node still believes that it leads its
+partitions, and a newly elected leader does not yet know what was committed. So a query first asks all reachable nodes
+for each partition's leader, and picks the leader with the newest epoch. It then asks those leaders, and repeats this
+until all of them are ready.
 """
 
 from __future__ import annotations
