@@ -8,7 +8,10 @@
     directories/        log directories: flushes, retention, moves, slow and failed disks
     compaction/         the log cleaner
 
-Log directories fail independently. If a directory that held the only in-sync replica is removed from `log.dirs`, the
-partition stays offline until that directory is back. Kafka recreates the partition empty. A move to another directory
-syncs the copy, renames the old log and then renames the copy, so a restart finds one of the two and continues.
+Log directories fail independently. Suppose that a directory holds a partition's only in-sync replica, and the operator
+removes that directory from `log.dirs`. The partition then stays offline until the directory is back, whereas Kafka
+recreates it empty.
+
+To move a log to another directory, the broker copies the log, syncs the copy, renames the old log, and gives the copy
+the old log's name. After a crash at any step, at least one complete log exists, and the next start continues the move.
 """

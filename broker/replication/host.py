@@ -71,9 +71,10 @@ class IdleReader(Protocol):
     def on_high_watermark(self) -> None: ...
 
     def note_fetches(self) -> None:
-        """Catches up on the bookkeeping for the fetches that have skipped the idle replica since the last call. This
-        updates the replica's fetch counters. If the session belongs to a follower, it also updates that follower's last
-        fetch times.
+        """Updates the statistics of an idle replica, which has had nothing new to read.
+
+        Fetches skip an idle replica, and so do not update its statistics. This method adds the fetches since its last
+        call to the replica's counters. If the reader is a follower, it also updates that follower's last fetch times.
         """
 
 

@@ -4,14 +4,18 @@ The caller owns the log, and passes in its end offset and the monotonic time in 
 caller acts: how far the high watermark may advance (`next_high_watermark`), whether an append is acknowledged
 (`acknowledgement`), and when to shrink or expand the ISR (`shrunk_isr`, `expanded_isr`, `deadline`).
 
-Invariants: the high watermark is the minimum over the *maximal* ISR, that is, the committed ISR plus any replicas in a
-pending proposal (KIP-497). It advances only on fetches in this leader's epoch, and not while the ISR is smaller than
-min.insync.replicas (KIP-966). Shrinking the ISR is always safe. A replica is added to the ISR only when it has reached
-the high watermark and the start of the leader's epoch.
+Invariants:
 
-Under constant writes, a follower outside the ISR is always a fetch behind, and would never reach the high watermark. So
-the high watermark waits for that follower, but only for about one more fetch (`FollowerState.join_deadline_s`). Kafka
-waits for up to replica.lag.time.max.ms.
+- The high watermark is the lowest log end offset in the *maximal* ISR. That is the committed ISR plus any replicas in a
+  pending proposal (KIP-497).
+- The high watermark advances only on fetches in this leader's epoch, and not while the ISR is smaller than
+  min.insync.replicas (KIP-966).
+- A replica joins the ISR only when it has reached both the high watermark and the start of the leader's epoch.
+- Shrinking the ISR is always safe.
+
+Under constant writes, the high watermark moves on between any two fetches of a follower outside the ISR. That follower
+could never reach the high watermark and join. So the high watermark waits for a follower that has almost caught up, but
+only for about one more fetch (`FollowerState.join_deadline_s`). Kafka waits for up to replica.lag.time.max.ms.
 
 Counterpart: Partition, Replica, PartitionState.
 """
@@ -417,9 +421,9 @@ class Partition:
         """Returns a new ISR to propose, which leaves out `follower` because its disk is full. Returns None if the
         follower cannot be removed now.
 
-        A follower is not removed if the ISR would fall below min.insync.replicas, because writes would then fail
-        anyway. Instead, the follower stays in the ISR until it has lagged for too long. Until then, it can still be
-        elected leader.
+        The follower is not removed if the ISR would fall below min.insync.replicas. Writes would then still fail, so
+        the removal would gain nothing. The follower instead stays in the ISR until it has lagged for too long, and can
+        be elected leader until then.
         """
         if follower.broker_id not in self.maximal_isr:
             follower.last_caught_up_s = NEVER_S  # It is not about to join.

@@ -1,20 +1,28 @@
 """Applies metadata changes to this broker's replicas: creates, deletes and configures logs, and makes them leaders or
 followers.
 
-This is a metadata publisher. Deletions come first, so that a recreated topic can reuse its name. Existing replicas then
-take their new roles, and missing logs are created in batches on executors, while later publishers wait. A log whose
-topic id differs from the metadata is renamed as stray. On the first image, the logs of partitions that are not assigned
-to this broker become stray too, unless the replayed metadata log has the record that removed them. A replica that is
-reassigned away while its records differ from another replica's also becomes stray, because it may hold the last copy of
-those records.
+This is a metadata publisher. It applies a change in three steps, while later publishers wait:
+
+1. It deletes logs. This comes first, so that a recreated topic can reuse its name.
+2. It gives the existing replicas their new roles.
+3. It creates the missing logs, in batches on executors.
+
+In these cases a log is not deleted, but renamed as *stray*, which keeps its files:
+
+- The log's topic id differs from the metadata.
+- At startup, the partition is not assigned to this broker, and the replayed metadata log has no record of its removal.
+- The replica is reassigned to another broker while its records differ from another replica's. The log may hold the last
+  copy of those records.
 
 On a full disk, creating a log is retried every second (`retry_creation`), and clients get KAFKA_STORAGE_ERROR
 meanwhile. Kafka treats a full disk as a failed directory. Creation is also retried while a user's own folder has the
 name that the log needs.
 
-A missing log is not recreated empty if its only copy may still exist. That is the case while a directory that may hold
-the log is offline. It is also the case if the only in-sync replica was in a directory that was removed from `log.dirs`.
-In the latter case Kafka creates an empty log elsewhere, and serves it from the second start on.
+A missing log is not recreated empty if its only copy may still exist:
+
+- A directory that may hold the log is offline.
+- The only in-sync replica was in a directory that was removed from `log.dirs`. In this case Kafka creates an empty log
+  in another directory, and serves that log from the second start on.
 
 Counterpart: ReplicaManager.applyDelta, BrokerMetadataPublisher, TopicConfigHandler, LogManager's stray detection.
 """
@@ -93,9 +101,11 @@ class _LocalPartition(NamedTuple):
 def _is_needed(registration: PartitionRegistration, broker_id: int) -> bool:
     """Whether this broker's replica may be the only one with all committed records.
 
-    The result is True if the broker is the only member of the ISR. If the ISR is empty, the result is True if the
-    broker is one of the eligible leader replicas (ELR, KIP-966). If the ELR is empty too, the last known ELR is used
-    instead.
+    The first of these sets that is not empty decides:
+
+    1. The ISR: True if this broker is its only member.
+    2. The eligible leader replicas (ELR, KIP-966): True if this broker is one of them.
+    3. The last known ELR: True if this broker is one of them.
     """
     if registration.isr:
         return registration.isr == (broker_id,)
@@ -161,9 +171,9 @@ class ReplicaPublisher:
     def log_config(self, topic: str) -> LogConfig:
         """Returns the configuration with which to open a log at startup, based on the metadata known so far.
 
-        That metadata may be outdated, so the configuration always says that the log is tiered. The real setting is
-        applied when the replica is set up. Wrongly opening a local log as tiered can be corrected then, but opening a
-        tiered log as local would change the log irreversibly.
+        That metadata may be outdated, and may not show yet that the topic is tiered. Opening a tiered log as a local
+        one would change the log irreversibly, whereas the opposite mistake can be corrected. So every log is opened as
+        tiered, and gets its real setting when its replica is set up.
         """
         return msgspec.structs.replace(self._settings_of(topic).log_config, is_tiered=True, has_remote_store=False)
 
@@ -403,10 +413,12 @@ class ReplicaPublisher:
             directory.forget_missing(name)
 
     def _has_unknown_topic(self, partition_log: Log) -> bool:
-        """Whether the log has records but no topic id. The records may then belong to a deleted topic of the same name.
+        """Whether a log without a topic id may hold the records of a deleted topic of the same name. The caller renames
+        such a log as stray, as Kafka does.
 
-        A log's topic id is synced by its first flush. So the id is missing only if the node stopped uncleanly before
-        that flush. The caller renames such a log as stray, as Kafka does.
+        A log's topic id is synced by the log's first flush. If the node crashes before that flush, the records can
+        survive while the id is lost. So the result is True for a log that has records, was never flushed, and was not
+        shut down cleanly.
         """
         never_flushed = partition_log.recovery_point == 0 and not self._directories.of(partition_log).had_clean_shutdown
         return never_flushed and partition_log.log_end_offset > 0

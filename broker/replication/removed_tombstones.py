@@ -1,9 +1,11 @@
 """Remembers for each log the offset up to which compaction has removed tombstones or transaction markers.
 
-Compaction keeps tombstones and markers while a replica is out of sync. But a replica can lose recent records if its
-disk is restored from a snapshot. If its log then ends below the stored offset, it would never learn that a key was
-deleted or a transaction ended. So the leader sends the offset in its responses to such a follower, and the follower
-reacts as follows:
+A follower that never copies a tombstone keeps the deleted key forever. Likewise, a follower that misses a marker never
+learns that the transaction has ended. Compaction therefore keeps both while a replica is out of sync. But a replica can
+also fall behind after they were removed, for example when its disk is restored from a snapshot.
+
+So whenever a follower fetches from below the stored offset, the leader includes that offset in its response. The
+follower reacts as follows:
 
 | the follower's log                              | the follower                                      |
 |-------------------------------------------------|---------------------------------------------------|
@@ -47,11 +49,11 @@ class _Removal(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The partition's leader epoch when the tombstones were removed. After an unclean election, a later epoch may have
     new records at the same offsets, and the removal does not apply to those."""
     is_copied: bool
-    """Whether this log is a new copy that is still incomplete, and whose leader had removed the tombstones before the
-    copying began.
+    """Whether this log is still being copied from scratch, and the copying began after the leader had removed the
+    tombstones.
 
-    Normally a follower whose log ends below `end_offset` may have missed tombstones, and must start over. With this
-    flag set, the follower may continue instead.
+    Normally, a follower whose log ends below `end_offset` may have keys whose tombstones it will never get, and must
+    start over. A copy that began after the removal never got those keys, so it may continue.
     """
 
 

@@ -1,10 +1,14 @@
 """Replication quotas: limits in bytes per second for replicas that are catching up (KIP-73, KIP-113).
 
-Topic settings list the throttled replicas, and broker settings give the rates; both are dynamic. The leader quota is
-checked when the leader serves a follower's fetch. The follower quota is checked when a follower sends a fetch, and the
-quota for directory moves before each copy. An in-sync replica is never throttled, since it would fall out of sync, but
-its traffic still counts. A quota is checked before a read and charged after it, so one read may exceed it and delay
-later ones.
+Topic settings list the throttled replicas, and broker settings give the rates; both are dynamic. There are three
+quotas:
+
+- The leader quota is checked when the leader serves a follower's fetch.
+- The follower quota is checked when a follower sends a fetch.
+- The quota for moves between log directories is checked before each piece of a log is copied.
+
+An in-sync replica is never throttled, since it would fall out of sync, but its traffic still counts. A quota is checked
+before a read and charged after it, so one read may exceed the quota and delay later reads.
 
 Pure except for the clock. Counterpart: ReplicationQuotaManager, SensorAccess, SimpleRate; TopicConfigHandler and
 BrokerConfigHandler, which read the keys.

@@ -3,11 +3,13 @@
     log_cleaner -> cleanable_range -> cleaner_pass --- job ---> compaction_process: storage/compaction
       (event loop)                          ^---------- one report per finished segment, *.cleaned
 
-`cleanable_range.py` is a pure function that decides which log needs compaction. A child process does the I/O
-(`broker/environment/compactors.py`), because a pass reads whole logs record by record. The process reads sealed, synced
-segments below the last stable offset. Its output is not part of the log until the event loop swaps it in, by renames
-that a restart can finish or discard. So if the process dies, only its pass is lost. A pass is aborted if the log is
-truncated, moved, deleted or no longer compacted.
+`cleanable_range.py` is pure, and decides which log needs compaction. A compaction pass reads whole logs record by
+record, which is too much work for the event loop. So a child process does it (`broker/environment/compactors.py`).
+
+The child process reads only sealed, synced segments below the last stable offset, and writes its output to new files.
+The event loop then swaps these files into the log, by renames that a restart can finish or discard. So if the child
+process dies, the log is intact and only the work of that pass is lost. A pass is aborted if the log is truncated,
+moved, deleted or no longer compacted.
 
 Compaction keeps the data that readers rely on: the last batch of each known producer, and the last offset before the
 uncompacted segments. Tombstones and transaction markers are kept for `delete.retention.ms` after the first pass that

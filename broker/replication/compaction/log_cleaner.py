@@ -1,15 +1,18 @@
 """The log cleaner: decides which logs to compact, when, and with how many compactors.
 
-Every log.cleaner.backoff.ms, and after each pass, it picks the log with the highest dirty ratio and starts a pass if a
-compactor is free. Inspecting an unchanged log is almost free: the result is cached until it expires or the log's
-segments or settings change. Disk access runs on executors. Afterwards the cleaner deletes old segments of compacted
-logs that also have the delete policy, or whose log start offset has advanced.
+Every log.cleaner.backoff.ms, and after each compaction pass, the cleaner inspects the logs. If a compactor (a child
+process) is free, the cleaner starts a pass on the log with the highest dirty ratio. It then deletes old segments of
+compacted logs that also have the delete policy, or whose log start offset has advanced.
 
-Unlike in Kafka, a log without new records gets one more pass when its last tombstone has expired. The cleaner waits for
-the last tombstone to expire, not the first, so that a log which is compacted regularly needs no extra passes.
+Inspecting an unchanged log is almost free, because the result is cached until it expires or the log's segments or
+settings change. Disk access runs on executors. Compactors start on demand and exit after a minute without work.
 
-A log whose pass fails is skipped for a while as uncleanable, and the cause is logged once. Kafka skips such a log until
-the broker restarts. Compactors start on demand and exit after a minute without work.
+Differences from Kafka:
+
+- A log without new records gets one more pass when its last tombstone has expired. The cleaner waits for the last
+  tombstone, not the first, so that a log which is compacted regularly needs no extra passes.
+- A log whose pass fails is skipped for a while as uncleanable, and the cause is logged once. Kafka skips such a log
+  until the broker restarts.
 
 Counterpart: LogCleaner, LogCleanerManager; KIP-58, KIP-354.
 """
@@ -183,8 +186,9 @@ class _Inspection:
             log.roll(now_ms)
 
     def is_still_there(self, log: Log) -> bool:
-        """Whether a compaction pass can still start from the result of this check of the log. That requires that the
-        segments to compact and the log's settings have not changed since the check. Appends do not matter.
+        """Whether this inspection of the log is still valid, so that a compaction pass can be started from it.
+
+        It becomes invalid when the segments to compact or the log's settings change. Appends do not affect it.
         """
         end_offset = self.cleanable.end_offset
         count = bisect_left(self._segments, end_offset, key=attrgetter("base_offset"))

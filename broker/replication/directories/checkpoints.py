@@ -1,8 +1,10 @@
 """Writes a log directory's checkpoints (recovery points and log start offsets) on demand.
 
-One write runs at a time, and requests that arrive meanwhile share the next. Otherwise checkpoints are written
-periodically (`maintenance.py`). Periodic writes are enough for anything that recovery can reconstruct. They are not
-enough for a log start offset set by DeleteRecords.
+Checkpoints are normally written periodically (`maintenance.py`). That is enough for values that recovery can
+reconstruct after a crash. But recovery cannot reconstruct a log start offset that DeleteRecords has set, so that offset
+must be written at once.
+
+Each directory has one write in progress at a time. All requests that arrive meanwhile share the next write.
 """
 
 from __future__ import annotations

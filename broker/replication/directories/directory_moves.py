@@ -1,9 +1,14 @@
 """Moves replicas between the log directories of this broker (KIP-113).
 
-A move creates a *future* log in the target directory, with a name ending in -future, and copies the partition while it
-stays in service. When the copy has almost caught up, appends pause briefly, as for a slow disk: the rest is copied, the
-old log is renamed, the rename is synced, and the future log takes its name. The old log is then deleted. The copy is
-synced first, so a move never reduces durability. None of this blocks the event loop.
+A move has these steps, and none of them blocks the event loop:
+
+1. A *future* log is created in the target directory, with a name ending in -future.
+2. The records are copied to the future log while the partition stays in service.
+3. When the future log has almost caught up, appends pause briefly, and the remaining records are copied.
+4. The old log is renamed, and the rename is synced. The future log then gets the partition's name.
+5. The old log is deleted.
+
+The future log is synced before it replaces the old log, so a move never reduces durability.
 
 A node that stops or crashes during a move resumes it at the next start. If it crashes between the two renames, only the
 future log exists; that log is complete, and becomes the partition's log (`adopt`).
@@ -185,11 +190,13 @@ class DirectoryMoves:
         """Finishes an interrupted directory move by making the future log the partition's log. Call this when the
         partition has no current log.
 
-        `assigned` is the id of the replica's log directory according to the metadata.
+        A crash between the two renames at the end of a move leaves only the future log, which is complete by then. But
+        the current log can also be missing because its directory is unavailable, and the future log may then be
+        incomplete. So this method does nothing if a log directory is offline, or if this node no longer has the
+        directory `assigned`. That is the id of the replica's log directory according to the metadata.
 
-        Returns None if there is no future log. Also returns None if a log directory is offline, or if `assigned` is no
-        longer one of this node's directories. In these two cases, the original log may still exist in the unavailable
-        directory. Raises StorageError if the future log cannot be renamed.
+        Returns the adopted log, or None if nothing was adopted. Raises StorageError if the future log cannot be
+        renamed.
         """
         directories = self._directories
         future = directories.future_logs.get(topic_partition)

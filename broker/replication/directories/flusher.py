@@ -1,15 +1,16 @@
 """Flushes logs to disk off the event loop, in rounds for each log directory.
 
 A round takes all logs that are waiting for a flush, and hands them to the directory's thread at once. Requests that
-arrive meanwhile are covered by the next round (group commit). If syncs are slow, a round spreads over several threads,
-and the next round starts without waiting for it. The disk can then combine the syncs. A log is in one round at a time.
-A slow directory delays only its own logs. A failed sync is never retried: the directory goes offline.
+arrive meanwhile are covered by the next round (group commit). A log is in one round at a time. A slow directory delays
+only its own logs. A failed sync is never retried: the directory goes offline.
 
-Most flushes are one sync of an open file. These flushes take a fast path (`sync_fast_path.py`), and wait for no other
-log.
+There are three special cases:
 
-The logs of followers that are catching up are flushed in separate, small rounds, one round at a time. After a start
-there can be thousands of these logs, each with several files to sync, and producers must not wait behind them.
+- Most flushes only sync one open file. They take a fast path (`sync_fast_path.py`), and wait for no other log.
+- If syncs are slow, a round is spread over several threads, and the next round may start before this one ends. The disk
+  then gets many syncs at once, and can combine them.
+- The logs of followers that are catching up get their own small rounds, one round at a time. After a broker start there
+  can be thousands of these logs, each with several files to sync, and producers must not wait behind them.
 """
 
 from __future__ import annotations
@@ -160,9 +161,9 @@ class Flusher:
     def _flush_alone(self, replica: Replica, up_to: int | None) -> None:
         """Flushes one log immediately, instead of with the next group of logs.
 
-        This is for a busy log in a slow directory. The directory's thread is writing to a busy log most of the time,
-        and a flush can only begin between two writes. If the flush waited for the next group, the thread would probably
-        be writing to the log again.
+        A flush can begin only between two writes to the log. In a slow directory, a busy log is being written almost
+        all the time, so this method is called at the moment when a write ends. By the time the next group starts,
+        another write would probably be in progress.
         """
         log = replica.log
         if log.failure is not None or replica.is_stopped:

@@ -1,9 +1,11 @@
 """Detects slow log directories, and moves their writes from the event loop to a thread.
 
-An append normally takes microseconds in the page cache, less than a handoff to a thread. But during a sync, or on a
-hung disk, the same write takes milliseconds and stalls the whole loop. `SlowDirectories` detects such writes. While a
-directory is slow, `DirectoryThread` performs all changes to its logs. One handoff to the thread carries all work, for
-any partition, that arrived in one loop iteration or while the thread was busy.
+An append to the page cache normally takes microseconds, which is less than handing it to a thread. So appends run on
+the event loop. But during a sync, or on a hung disk, the same append takes milliseconds and stalls the whole loop.
+`SlowDirectories` detects such writes, and marks the directory as slow.
+
+While a directory is slow, its `DirectoryThread` performs all changes to its logs. The work of all partitions is handed
+to the thread together: everything that arrived in one loop iteration, or while the thread was busy.
 
 Kafka has no counterpart: its request threads block on the disk.
 """
@@ -28,13 +30,18 @@ SLOW_FOR_FACTOR: Final = 10
 SLOW_FOR_S: Final = 5.0
 """The longest time that a log directory counts as slow after its last slow write.
 
-Each slow write extends that time by the write's duration multiplied by SLOW_FOR_FACTOR, up to this limit. So a brief
-stall has only a brief effect. That matters because all writes of a slow directory go to its thread, where a small write
-takes three times as much CPU time as on the event loop.
+A slow write marks its directory as slow for SLOW_FOR_FACTOR times the write's duration: 0.3 s for a write of 30 ms. The
+periods of several slow writes add up, but end at most SLOW_FOR_S after the last write.
+
+The periods are kept short because a slow directory's writes run on a thread. There, a small write takes three times as
+much CPU time as on the event loop.
 """
 WAITS_SAMPLE_S: Final = 0.001
-"""How long a reading of the event loop thread's wait counters (`ThreadWaits`) is reused. Reading the counters takes
-longer than a small write. Reusing a reading makes the measured wait wrong by at most this time."""
+"""How long a reading of `ThreadWaits` is reused on the event loop.
+
+`ThreadWaits` has the counters that show whether a write waited for the disk or for a CPU. Reading them takes longer
+than a small write, so they are not read before every write. The measured wait is then wrong by at most this time.
+"""
 STRETCH_S: Final = 0.005
 """The longest time that a slow log directory's thread works on its queue before it reports the results to the event
 loop.

@@ -230,10 +230,11 @@ class WriteQueue:
         self._start_next()
 
     def _fail(self, write: _Write, error: Exception) -> None:
-        """Rejects a write, and records the rejection for its producer (`rejected_batches.py`).
+        """Rejects a write, and records the rejection so that the producer's later batches cannot overtake it
+        (`rejected_batches.py`).
 
-        The rejection is recorded here rather than by the code that awaits the future. By then, the producer's next
-        queued batch could already have been written.
+        The code that awaits the write's future would record the rejection too late. Before that code runs, the
+        producer's next queued batch could already have been written.
         """
         code = error.code if isinstance(error, ApiError) else ErrorCode.KAFKA_STORAGE_ERROR
         self._replica.refused(write.batch, write.origin, code)

@@ -4,7 +4,7 @@
 and a second one while replicas have a backlog. `fast_path.py` takes over while all partitions are in sync.
 `fetchers.py` starts and stops the fetchers.
 
-A follower's next fetch offset is its acknowledgement. With `flush.messages=1` it first waits for the sync of its
-appends. A caught-up follower costs nothing: the leader skips its partition until something changes
-(`broker/replication/leader/session_state.py`).
+A follower acknowledges records by fetching from the offset after them. With `flush.messages=1`, it syncs the records
+before it sends that fetch. A caught-up follower costs the leader nothing, because the leader skips the partition until
+something changes (`broker/replication/leader/session_state.py`).
 """

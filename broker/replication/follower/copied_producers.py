@@ -1,14 +1,16 @@
 """Corrects a follower's producer state after it has copied old records, by comparing it with the leader's.
 
-A log does not record when a batch arrived. So a follower that copies old records would treat every producer in them as
-active, for a whole producer.id.expiration.ms. Record timestamps cannot show which producers have expired, because an
-active producer may write old timestamps. So the follower sends DescribeProducers to the leader, before the fetch that
-can bring the follower into the ISR. Apache Kafka supports this request too. The follower then drops the producers that
-the leader no longer has.
+A follower builds its producer state from the batches that it copies. With old records, two things go wrong:
 
-A follower that copies a compacted log also cannot tell whether compaction has removed a producer's last batch. The
-DescribeProducers response confirms the producer's last sequence (protocol/extensions/certain_sequences.py), so the
-follower can enforce that sequence after becoming leader.
+- Producers that expired long ago look active for another producer.id.expiration.ms, because a log does not record when
+  a batch arrived. Record timestamps do not help, because an active producer may write old timestamps.
+- In a compacted log, a producer's last batch may have been removed. The follower therefore cannot be sure of the
+  producer's last sequence number.
+
+So the follower sends DescribeProducers to the leader, before the fetch that can bring it into the ISR. Apache Kafka
+supports this request too. The follower drops the producers that the leader no longer has. A Barnabas leader also
+confirms last sequence numbers (protocol/extensions/certain_sequences.py), which the follower can then enforce if it
+becomes the leader.
 
 Without a response the follower keeps all producers, and `ProducerState.gap_end` lets each of them skip sequence numbers
 once.

@@ -1,11 +1,16 @@
 """Tracks leaders whose fetcher connection has just broken, so that Metadata responses can wait for the failover.
 
-When a leader dies, its clients immediately ask another broker for the new one. The response may still name the dead
-leader, because the controller has not fenced it yet. The clients then retry after a backoff (Java) or after a second
-(librdkafka), so a 50 ms failover can cost them a second. The Metadata response is therefore delayed briefly, to see
-whether the leader refuses connections. If it does, the response waits until the metadata names a new leader. The wait
-ends at most a second after the connection broke, and is not repeated for that leader until a fetch from it has
-succeeded.
+When a leader dies, its clients immediately ask another broker for metadata. If the controller has not fenced the dead
+leader yet, the response still names it. The clients then ask again after a backoff (Java) or after a second
+(librdkafka). So a failover of 50 ms can cost them a second.
+
+To avoid that, this broker delays Metadata responses that name a leader whose connection has just broken:
+
+1. The response waits briefly, while the replica fetcher tries to reconnect.
+2. If the leader refuses the new connection, the response waits until the metadata names a new leader.
+
+All waiting ends at most a second after the connection broke. Responses wait for the same leader again only after a
+fetch from it has succeeded.
 
 Kafka has no counterpart: it notices a dead broker only when its session expires.
 """

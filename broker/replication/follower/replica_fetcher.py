@@ -4,10 +4,13 @@ Each iteration truncates diverged logs, looks up offsets if needed, waits for re
 `state_machine.py` makes the decisions, and this module executes them. The leader's endpoint is looked up in the
 metadata each time, so a leader that returns at another address is found.
 
-A fetch may wait half a second at the leader. Newly added partitions cannot wait that long, because they follow an
-election and producers may be waiting for them. So the fetcher sends an empty fetch after the waiting one, which makes a
-Barnabas leader answer both at once. An Apache Kafka leader does not react to that. Since new partitions tend to arrive
-in bursts, the maximum wait is also short right after an addition, and grows while no more are added.
+A fetch may wait at the leader for half a second. If an election adds partitions to this fetcher meanwhile, they should
+be fetched at once, because producers may be waiting for them. The fetcher has two ways to reduce the delay:
+
+- It sends an empty fetch behind the waiting fetch. A Barnabas leader then answers both immediately. An Apache Kafka
+  leader does not.
+- It uses a short maximum wait right after partitions were added, because more tend to follow. The maximum wait grows
+  again while no partitions are added.
 
 While all partitions are in sync, `fast_path.py` runs the iterations in the socket's callback, instead of in the
 fetcher's asyncio task.

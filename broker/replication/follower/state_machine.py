@@ -9,23 +9,29 @@
 
 Pure: no I/O, no clock. The replica fetcher asks for truncations (`cuts`), offset lookups (`look_ups`) and the next
 fetch (`next_fetch`), executes them, and reports the results. A response applies only to partitions that have not
-changed since the request. After an error a partition backs off exponentially. The first pause is short, because most
-errors only mean that one broker has newer metadata. An out-of-sync partition also pauses while replication is
-throttled.
+changed since the request.
+
+Pauses: after an error, a partition backs off exponentially. The first pause is short, because most errors only mean
+that one broker has newer metadata. An out-of-sync partition also pauses while replication is throttled.
 
 Truncation (KIP-101, KIP-279): each fetch carries the epoch of the last record. If the logs have diverged, the leader
 returns the last epoch and offset that they can have in common. The follower truncates accordingly and fetches again
-with its new last epoch, until the logs agree. A fetch offset tells the leader that everything below it is safe here, so
-a follower fetches from `own_end_offset`: with flush.messages=1, not beyond its synced records.
+with its new last epoch, until the logs agree.
 
-Producers wait for the *awaited* partitions: those in the ISR, or about to join it. So a fetch waits only for their
-syncs, and lists them first. Other partitions are removed from the fetch session while they are being synced. Part of
-each request is reserved for them, so that they are not starved.
+Syncs: a fetch acknowledges all records below its offset. With flush.messages=1, a follower must therefore sync its
+records before it fetches past them (`own_end_offset`). What happens during that sync depends on the partition:
 
-A partition with a *backlog* moves to the state machine of a second connection (`misplaced`, `adopt`), and returns once
-it has reached the leader's high watermark. It therefore always joins the ISR over the regular connection.
+- A partition is *awaited* if this replica is in the ISR or about to join it, so that producers wait for the replica.
+  The next fetch waits for the sync of such a partition, and lists the partition first.
+- Any other partition leaves the fetch session until its sync is done, so that it delays no producer. Part of each
+  request is reserved for these partitions, so that they are not starved.
 
-After a crash, a tail that recovery could not confirm is fetched again first (storage/damage/unconfirmed_tail.py).
+Backlogs: a partition that has old records to copy moves to a second connection, which has its own state machine
+(`misplaced`, `adopt`). The partition moves back once it has reached the leader's high watermark, so it always joins the
+ISR over the regular connection.
+
+After a crash, recovery may be unable to verify the offsets or epochs of a log's last batches. The follower then first
+fetches those batches again, and compares them (storage/damage/unconfirmed_tail.py).
 
 Counterpart: AbstractFetcherThread, PartitionFetchState, OffsetTruncationState.
 """
@@ -291,9 +297,9 @@ class FetchState:
         """Whether the leader may be waiting for this replica before it advances the high watermark. Producers then wait
         for the replica too.
 
-        The flag becomes true as soon as the replica fetches from the leader's high watermark, which is before the
-        metadata shows the replica in the ISR. The flag becomes false if the replica is still behind the high watermark
-        after a response.
+        A leader starts waiting for a replica before the metadata shows that replica in the ISR. So the flag is set as
+        soon as the replica has caught up and sends a fetch from the leader's high watermark. It is cleared if a
+        response leaves the replica behind the high watermark.
         """
         self.key: FetchKey = (replica.topic_id, replica.topic_partition.partition)
         self.leader_epoch = leader_epoch
@@ -306,8 +312,8 @@ class FetchState:
         self.had_backlog = False
         """Whether the replica was behind the leader's high watermark before the last response.
 
-        If so, the next response may be large even if the replica has caught up now. That is because the next response
-        contains all records that producers wrote while the last response was being transferred.
+        A response with a backlog is large, and producers keep writing while it is transferred. So the next response may
+        be large too, even though the replica seems to have caught up.
         """
         self.has_matched = False
         """Whether a fetch has succeeded since the last truncation, which shows that the log has not diverged from the
@@ -408,11 +414,12 @@ class FetcherStateMachine:
         self._lagging: dict[FetchKey, None] = {}
         """The lagging partitions, which a replication quota may throttle."""
         self._reentering: set[FetchKey] = set()
-        """The partitions that may have missed a high watermark update. Each is removed from the fetch session for one
-        request, and then added again.
+        """The partitions for which the leader must send its high watermark again, because this follower may have missed
+        the last update.
 
-        That makes the leader send the high watermark again. Otherwise the leader would wait until the high watermark
-        next changes.
+        In a fetch session, the leader reports the high watermark of an idle partition only when it changes, or when the
+        partition is new to the session. So each of these partitions is removed from the session by one request, and
+        added again by the next.
         """
         self.session = FollowerSession()
 
@@ -913,9 +920,11 @@ def _uses_remote_storage(config: LogConfig) -> bool:
 
 
 def _truncation_for(log: FollowerLog, epoch: int, end_offset: int) -> Truncation:
-    """Returns where a follower must truncate its log after the leader has reported a divergence. `epoch` is the newest
-    epoch in the leader's log that is not above the follower's last fetched epoch, and `end_offset` is where that epoch
-    ends at the leader.
+    """Returns where a follower must truncate its log after the leader has reported a divergence.
+
+    `epoch` and `end_offset` come from the leader's response. For example, the follower's last record has epoch 5, but
+    the leader's log has only the epochs 3 and 7. Then `epoch` is 3, and `end_offset` is where epoch 3 ends in the
+    leader's log.
     """
     if end_offset < 0:
         return Truncation(log.high_watermark)

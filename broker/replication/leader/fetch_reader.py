@@ -1,14 +1,20 @@
 """Reads the partitions of a fetch request, within the request's size limits.
 
 Partitions are read in order until the response is full. The first one with data returns at least one batch regardless
-of the limits (KIP-74), so a client always makes progress. Consumers read up to the high watermark or, with
-read_committed, up to the last stable offset, and get the aborted transactions below it. Followers read to the log end
-offset, and their fetch offset acknowledges everything before it. The partitions in which a follower is outside the ISR
-get at most half of a response, or one partition's limit if that leaves room. Their backlog therefore does not displace
-the records that producers wait for.
+of the limits (KIP-74), so a client always makes progress. How far a partition is read depends on the client:
 
-A fetch with a last fetched epoch learns where the logs diverged (KIP-595), and a client learns whether its leader epoch
-is too old or too new (KIP-320). Only indexes are read here; responses hold file ranges. If an index is not in memory, a
+- A consumer reads up to the high watermark.
+- A read_committed consumer reads up to the last stable offset, and also gets the aborted transactions.
+- A follower reads up to the log end offset. Its fetch offset acknowledges all earlier records.
+
+A follower can be in sync for some partitions and far behind in others. That backlog must not displace the records that
+producers wait for. So the partitions in which the follower is outside the ISR get at most half of a response together.
+The first partition with data may exceed that half, if its own size limit is smaller than the response's.
+
+The response also tells a client where its log has diverged (KIP-595), and whether its leader epoch is too old or too
+new (KIP-320).
+
+This module reads only indexes: responses refer to the records as file ranges. If an index is not in memory, a
 `DiskLookup` says what an executor must load first. Counterpart: ReplicaManager.readFromLog, Partition.fetchRecords.
 """
 
@@ -178,10 +184,11 @@ def read_all(
 ) -> FetchResult:
     """Reads the partitions of a fetch in order, within its size limits.
 
-    `is_first_read` is False when the fetch is read again after its wait; a follower's position is then not recorded
-    again. Set `wait` only on an executor. The call then blocks on the disk instead of returning a `DiskLookup`, and
-    leaves it to the caller to report storage errors. Pass `result` to add to the data already read from other
-    partitions.
+    - `is_first_read` is False if the fetch has waited for data and is now read again. A follower's position is recorded
+      only in the first read.
+    - `wait` may be set only on an executor. The call then blocks on the disk instead of returning a `DiskLookup`, and
+      the caller must report the storage errors in the result's `failures`.
+    - `result` has the data already read from other partitions of this fetch, if any. The new data is added to it.
     """
     if result is None:
         result = FetchResult(params.max_bytes)
@@ -442,14 +449,15 @@ def _fit_to_records(
     result: FetchResult,
     wait: bool,
 ) -> int:
-    """Adjusts a partition's byte limit, `max_bytes`, in a response that the broker has made smaller for a slow link.
-    Returns either 0, or a limit with which the partition gets at least one whole batch that has records.
+    """Returns a partition's byte limit, adjusted so that the partition returns at least one whole batch with records,
+    or nothing.
 
-    Compaction leaves empty batches, and some clients, such as KafkaJS, advance their position only when they get
-    records. Given only an empty batch and part of the next, such a client would fetch the same bytes forever.
+    On a slow link, the broker sends smaller responses than the client asked for, and `max_bytes` is the reduced limit.
+    In a compacted log, that limit may cover only an empty batch and part of the next batch. Some clients, such as
+    KafkaJS, advance only when they get records, so they would fetch the same bytes forever.
 
-    So the first partition with records gets a higher limit if it needs one, up to the client's own limits. A later
-    partition whose batch does not fit gets 0, and is read first in the next fetch.
+    For the first partition with records, the limit is therefore raised as far as needed, within the client's own
+    limits. A later partition whose batch does not fit gets the limit 0, and is read first in the next fetch.
     """
     allowed_bytes = min(requested.max_bytes, params.max_bytes + params.withheld_bytes - result.size)
     if (result.has_records or result.cold) and not 0 < max_bytes < allowed_bytes:
@@ -546,11 +554,11 @@ def records_at(log: Log, file: File, position: int, size: int) -> Any:
 
 
 def _missing_end(log: Log, end_offset: int) -> bytes:
-    """Returns an empty batch that stands in for the log's last batches, if compaction has removed those.
+    """Returns an empty batch that ends just before `end_offset`, for a log whose last batches compaction has removed.
 
-    The empty batch lets a reader advance to `end_offset`. Without it, followers would not catch up and consumers would
-    not reach the end until another record is appended. Apache Kafka's cleaner leaves an empty batch in the log for this
-    purpose, but older releases did not.
+    A reader advances only past offsets for which it gets a batch. Without the empty batch, followers and consumers
+    would not reach the end of the log until another record is appended. Apache Kafka's cleaner leaves such a batch in
+    the log itself, but older releases did not.
     """
     last_offset = end_offset - 1
     epoch = log.leader_epochs.epoch_for_offset(last_offset)

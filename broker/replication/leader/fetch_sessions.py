@@ -34,8 +34,10 @@ EVICTION_S: Final = 120.0
 may always be evicted. A session that is older than this may be evicted in favor of a larger one.
 """
 REFUSAL_S: Final = 1.0
-"""How long a full session cache refuses new fetch sessions for consumers without searching again for a session to
-evict. Otherwise there would be many searches, because a consumer without a session asks for one in every fetch.
+"""How long a full session cache refuses new fetch sessions for consumers, after a search has found no session to evict.
+
+A consumer without a session asks for one in every fetch. Without this pause, each of those fetches would search the
+cache again.
 """
 EPOCH_MAX: Final = 2**31 - 1
 TOPIC_ID_VERSION: Final = 13

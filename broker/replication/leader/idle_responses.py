@@ -1,11 +1,12 @@
 """Caches the responses for the idle partitions of a consumer without a fetch session, such as librdkafka, Sarama or
 KafkaJS.
 
-A consumer without a session lists all its partitions in every request, and most entries are the same as in its previous
-request. So its connection keeps the response for each partition that had nothing to read. As in a session
-(`session_state.py`), the idle partition is registered with its replica, which wakes the partition on any change. A
-woken partition is first added to the waiting fetch, and only then does the replica notify its waiting fetches. So no
-wake-up is missed.
+Such a consumer lists all its partitions in every request, mostly with the same offsets as last time. So when a
+partition has nothing to read, the connection caches that partition's response and reuses it. The cache entry is
+registered with the replica, like an idle partition of a fetch session (`session_state.py`).
+
+When the replica changes, it first drops the cache entry. If the consumer has a fetch waiting, that fetch now starts to
+watch the replica. Only then does the replica notify the fetches that watch it, so the consumer cannot miss the change.
 """
 
 from __future__ import annotations

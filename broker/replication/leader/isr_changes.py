@@ -2,9 +2,11 @@
 responses.
 
 One request is in flight at a time, oldest proposals first. A partition has at most one proposal (KIP-497), which bounds
-the queue. An unanswered proposal stays pending and is resent, because it may have been committed. If the controller has
-newer state, the proposal stays pending until that metadata arrives. If the controller merely rejects the replica, the
-proposal is withdrawn.
+the queue. If a proposal is not accepted, there are three cases:
+
+- No response arrives. The controller may have committed the proposal, so it stays pending and is resent.
+- The controller has newer state than this broker. The proposal stays pending until that metadata arrives.
+- The controller rejects it, for example because a replica may not join the ISR. The proposal is withdrawn.
 
 Counterpart: DefaultAlterPartitionManager, Partition.handleAlterPartitionUpdate.
 """

@@ -1,27 +1,27 @@
 """Keeps an idempotent producer's batches in order after one is rejected with a transient error.
 
-A producer has several batches in flight. If one is rejected, say for too few in-sync replicas, and the next arrives
-after the problem is over, there is a sequence gap. Kafka leaves this to the log, and two things go wrong with
-librdkafka:
+A producer has several batches in flight. Suppose that batch 1 is rejected, say for too few in-sync replicas, and batch
+2 arrives when the problem is over. Kafka leaves batch 2 to the log's sequence check. With librdkafka, that goes wrong
+in two ways:
 
-- If the log knows the producer, the next batch is out of order. The producer then bumps its epoch for all partitions
-  and resends all unacknowledged batches. After a leader change some of them are already written and can no longer be
-  recognized, so they are duplicated.
-- If the log does not know the producer yet, any first sequence is valid, because retention may have removed earlier
-  ones. This happens on a new topic whose leader had not yet learned that it leads. The next batch is written, and the
-  producer concludes that the rejected batch was written too. That batch is lost, but reported as written.
+- If the log knows the producer, batch 2 fails as out of order. The producer then bumps its epoch for all partitions,
+  and resends all unacknowledged batches. After a leader change, some of these are already written. The new epoch hides
+  that from the log, so they are duplicated.
+- If the log does not know the producer, it accepts any sequence, because retention may have removed the earlier ones.
+  So batch 2 is written, and the producer concludes that batch 1 was written too. Batch 1 is lost, but reported as
+  written. This happens on a new topic, if batch 1 arrives before the broker knows that it is the leader.
 
-This module rejects the later batches with the same error, until the first rejected batch is resent.
+This module rejects batch 2 and all later batches with the same error as batch 1, until batch 1 is resent.
 
-That batch may never be resent. The Java producer drops a batch after delivery.timeout.ms and sends the later ones with
-their existing sequences, or the topic may have been recreated after the batch was written. But clients always resend
-from the first batch that they still have. So if a producer repeatedly starts its retries with a later batch, the
-earlier batches count as abandoned.
+Batch 1 may never be resent. The Java producer drops a batch after delivery.timeout.ms, and sends the later batches with
+unchanged sequences. Or batch 1 may have been written to a topic that has been recreated since. But a client always
+begins its retries with the oldest batch that it still has. So if the retries repeatedly begin with batch 2, this module
+stops waiting for batch 1.
 
-A producer's first batch can also be overtaken if it is rejected as too large, because the Java producer splits it and
-sends the parts again. Other clients drop the batch and continue, and would also drop later batches that got the same
-error. So later batches that may already be in flight get a retriable error instead, once each. Once is enough, because
-the Java producer does not retry them until the parts of the first batch are written.
+A similar problem arises if a producer's very first batch is rejected as too large. The Java producer splits that batch
+and resends the parts, and batch 2 must not overtake them. But batch 2 must not fail as too large either, because other
+clients drop every batch that gets this error. So each later batch that may already be in flight gets a retriable error,
+once. Once is enough, because the Java producer retries those batches only after the parts are written.
 """
 
 from __future__ import annotations
@@ -48,9 +48,9 @@ PASSING: Final = frozenset(
 REMEMBERED_S: Final = 60.0
 """How long a rejected batch is remembered.
 
-Within this time, a client gives up on a connection that does not respond, and on the requests in flight there. If the
-producer never resends the batch, its later batches are no longer blocked after this time, and get the log's normal
-sequence check.
+The rejection must be remembered while the producer's later batches may still be in flight. A client gives up on an
+unresponsive connection and its requests within this time. Afterwards, later batches get only the log's normal sequence
+check, even if the rejected batch was never resent.
 """
 BEGINNINGS: Final = 3
 """If a producer restarts its retries at the same batch this many times in a row, the broker assumes that the producer
@@ -59,9 +59,10 @@ has dropped all earlier batches.
 A single restart proves nothing, because a late request from a broken connection looks the same.
 """
 AWAITS_SPLIT: Final = ErrorCode.NOT_ENOUGH_REPLICAS
-"""The error for a producer's later batches after its first batch was rejected as too large, while the producer may
-still be splitting that batch. This error code is used because every client retries on it, and knows from it that
-nothing was written.
+"""The error for the batches that follow a producer's first batch, if that first batch was rejected as too large.
+
+The producer may be splitting the first batch, and the later batches must wait for its parts. This error code is used
+because every client retries on it, and knows from it that nothing was written.
 """
 REFUSALS_MAX: Final = 10_000
 

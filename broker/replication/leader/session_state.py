@@ -1,12 +1,13 @@
 """The state of one fetch session's partitions. With this state, the cost of a fetch depends on the number of changed
 partitions, not on the size of the session.
 
-A partition is *active* or *idle*. Fetches read the active ones. A partition becomes idle at the start of a request if
-the client has already read everything available (`fetch_positions.py`). It is then registered with its replica, which
-makes it active again on any change.
+A partition is *active* or *idle*, and a fetch reads only the active ones. A partition becomes idle at the start of a
+request if the client has already read everything available (`fetch_positions.py`). The idle partition is registered
+with its replica. When the replica changes, it makes the partition active again.
 
-The exception is a new high watermark that makes no more records readable, as a follower sees after each write. The
-partition then stays idle and is marked *unsent*, and the next response carries the new high watermark.
+One change does not make a partition active: a new high watermark that gives the client nothing more to read. That
+happens after every write for a follower, which already has the records. The partition stays idle and is marked
+*unsent*, and the next response carries the new high watermark.
 
 Fetches do not update the counters and follower state of idle partitions. `note_fetches` does that later, when a
 partition becomes active again or its follower state is needed. Kafka has no counterpart: it reads all partitions of the
