@@ -1,7 +1,8 @@
 """Continuous backup of the cluster to an object store. Only a node with `barnabas.backup.url` imports this package.
 
-A backup is a chain of backup points, or points for short. Each point is a state that can be restored, and is made from
-a cut: the high watermarks of all partitions at one instant. Read `coordinator.py` first.
+A backup is a chain of backup points, or points for short. Each point is a state of the cluster that can be restored. It
+has the records up to a *cut*: the high watermarks of all partitions at one instant. The records are stored as offset
+ranges, and one object in the store holds ranges of many partitions. Read `coordinator.py` first.
 
     service.py        on every broker: starts the other parts, answers calls, and keeps the status (status.py)
     coordinator.py    on the active broker with the lowest id: makes a backup point every interval

@@ -48,8 +48,10 @@ READ_SEGMENTS: Final = 16
 the check only confirms that they exist.
 """
 LOG_BYTES_PER_INDEX_BYTE: Final = 200
-"""The assumed ratio of a segment's size to the size of its indexes. It is used to estimate how much a backup check
-downloads when it reads a remote segment's indexes. By default, indexes take at most 20 bytes per 4 KiB of records.
+"""The assumed ratio of a segment's size to the size of its indexes.
+
+A backup check downloads the indexes of some remote segments, and uses this ratio to estimate the size of the download.
+By default, indexes take at most 20 bytes per 4 KiB of records.
 """
 REPORTED_SEGMENTS: Final = 1000
 
@@ -203,8 +205,11 @@ def check_remote_segments(
 ) -> tuple[str, tuple[Uuid, ...], ReadUsage]:
     """Checks that tiered storage has the remote segments that a restore needs. `store` is the tiered store.
 
-    Returns a description of the first problem, the ids of the damaged segments, and the number of index bytes read.
-    Damaged segments that already have a replacement are listed last.
+    Returns three values:
+
+    - a description of the first problem that would make a restore fail, or an empty string;
+    - the ids of the missing or damaged segments, with those that already have a replacement last;
+    - the estimated index bytes that this check has read, and that all segments have together.
     """
     backups, events = pickle.loads(tiered_logs)
     state = RemoteLogState()

@@ -1,10 +1,11 @@
 """Periodically checks that the latest backup point can be restored, and starts repairing any damage.
 
-A check (check_jobs.py) runs concurrently with the writing of points, and does not delay them. Nothing is repaired in
-place: damaged data is uploaded again, and a new full point refers to the new copies. Damage counts as repaired only
-once a later check has read the affected objects successfully, or once the backup no longer needs those objects.
+A check (check_jobs.py) runs concurrently with the writing of points, and does not delay them. Checks run at startup, at
+least every hour, at least four times per retention window, and when the tiered store changes.
 
-Checks run at startup, at least every hour, at least four times per retention window, and when the tiered store changes.
+Nothing is repaired in place: damaged data is uploaded again, and a new full point refers to the new copies. The damage
+stays reported until a later check reads the affected objects successfully, or until the backup no longer needs them.
+
 The backup's state becomes `failing` if the store refuses a check, if three checks in a row fail, or if a check takes
 over ten minutes.
 """

@@ -1,17 +1,17 @@
 """Determines whether the backup holds the right records of a partition whose replicas had diverged.
 
-When replicas have diverged, one of them is chosen and the others are rejected. A *choice* is the record of that
-decision.
+When a partition's replicas have diverged, one replica is chosen and the others are rejected. By then, the backup may
+hold the records of a rejected replica. The comparison of leader epochs in planning.py may not notice that, because
+diverged replicas can have the same epochs.
 
-Diverged replicas can have the same leader epochs, so the epoch comparison in planning.py cannot tell them apart.
-Instead, brokers store the leader epoch in which the chosen replica became leader, and report it with their log
-positions. If the partition's backup has a lower `chosen_epoch`, the chosen leader or a later leader uploads the
-partition again. If a rejected replica becomes leader again before its log is replaced, the choice is repeated in a
-later epoch.
+So the brokers store each *choice*: the partition, and the leader epoch in which the chosen replica became leader. They
+report their choices to the backup coordinator with their log positions. If the partition's backup has a lower
+`chosen_epoch`, it predates the choice, and the chosen leader or a later leader uploads the partition again. If a
+rejected replica becomes leader again before its log is replaced, the choice is repeated in a later epoch.
 
-Each broker also compares the choices that it knows with the backup coordinator's status. A broker does not report the
-backup as "ok" until the coordinator has learned of these choices. It also does not report "ok" while the coordinator
-runs a release that ignores choices. This module does no I/O.
+A broker reports the backup as "ok" only if the coordinator's status shows that the backup reflects every choice that
+this broker knows. That is never the case while the coordinator runs a release that ignores choices. This module does no
+I/O.
 """
 
 from __future__ import annotations

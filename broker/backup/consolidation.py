@@ -1,12 +1,14 @@
 """Chooses offset ranges to upload again, so that the backup consists of few large objects with little unused data.
 
-Each backup point adds a small range for every active partition, and stores these ranges together in one object. Without
-consolidation a restore would need a request for each range, and one long-lived range would keep a whole object from
-expiring.
+Each backup point adds a small range for every active partition, and stores these ranges together in one object. Over
+time, that causes two problems. A restore needs one request for each of the many ranges. And a single long-lived range
+keeps its whole object from expiring. Consolidation does two things about it:
 
-Neighbouring small ranges are joined. A joined range is joined again only once the newer ranges add up to half its size,
-so a byte is uploaded a logarithmic number of times. Ranges are also moved out of objects that are mostly unused,
-or tiny and shared by few ranges. This module does no I/O.
+- It merges adjacent small ranges of a partition. A merged range is merged again only once the newer ranges add up to
+  half its size. So ranges grow geometrically, and each byte is uploaded only a logarithmic number of times.
+- It moves ranges out of objects that are mostly unused, and out of tiny objects that hold few ranges.
+
+This module does no I/O.
 
 With consolidation, a backup point has about one range for every 6 MB, and up to 120 ranges per partition. A simulation
 of 1,000 partitions tracked sizes instead of real records. After a day at 20 MB/s, the backup retained 1,728 GB in
@@ -27,9 +29,11 @@ SMALL_RANGE_BYTES: Final = 2 << 20
 TINY_RANGE_BYTES: Final = 16 << 10
 TINY_OBJECT_BYTES: Final = 1 << 20
 MANY_RANGES: Final = 32
-"""A tiny object in the backup store is not merged with others if it holds at least this many offset ranges that are
-still in use. Merging would not help: the uploader may put as few as this many segment files into one object, so many
-small logs would end up in tiny objects again. Every consolidation pass would then upload those logs once more.
+"""Consolidation moves the offset ranges out of a tiny object only if fewer than this many of them are still in use.
+
+When file descriptors are scarce, the uploader starts a new object after this many segment files. With many small logs,
+it then writes only tiny objects. Moving their ranges would produce tiny objects again, and every consolidation pass
+would repeat the upload.
 """
 BYTES_PER_POINT: Final = OBJECT_BYTES_MAX
 BYTES_PER_NEW_BYTE: Final = 2

@@ -1,21 +1,26 @@
 """The backup coordinator: makes a backup point once per interval, if anything has changed. It runs on the active broker
 with the lowest id.
 
-1. Poll: if neither a log nor the metadata has changed, no point is made. The coordinator then only checks
-   occasionally whether a restored cluster has taken over the backup, or the store has been replaced.
-2. Cut: all brokers pause their high watermarks and record them as their log positions. Then all let them advance again
+1. Poll: the coordinator asks all brokers whether a log has changed. If neither a log nor the metadata has, it makes no
+   point. It then only checks occasionally whether a restored cluster has taken over the backup, or the store has been
+   replaced.
+2. Cut: all brokers pause their high watermarks, report them as their log *positions*, and let them advance again
    (participant.py).
-3. The metadata is brought up to date. The log position that a broker reported for a partition is valid only if the
-   partition's leader epoch has not changed since.
+3. The coordinator brings its metadata up to date. It discards a position if the partition's leader epoch has changed
+   since the cut.
 4. Each broker uploads the new records up to its positions.
-5. The point is written.
+5. The coordinator writes the point.
 
-A partition without a valid position is stale. That is normal during an election, so the attempt is repeated. If the
-partition stays stale, points are written anyway and marked as incomplete.
+A partition without a valid position is *stale*. That is normal during an election, so the coordinator starts over. If
+the partition stays stale, points are written anyway and marked as incomplete.
 
-Steps 3 to 5 skip the partitions that are unchanged since the latest point. This shortcut applies only if the previous
-attempt succeeded for all partitions, the topics are the same, and the backup has not been reloaded from the store
-since. Any other attempt, and each full point, processes all partitions.
+Steps 3 to 5 normally skip the partitions that are unchanged since the latest point. They process all partitions in
+these cases:
+
+- The new point is a full one, rather than a list of changes.
+- The previous attempt did not succeed for all partitions.
+- The topics have changed since the previous attempt.
+- The backup has been reloaded from the store since the previous attempt.
 
 Two brokers may both act as coordinator for a moment. That is safe, because only one of them can create the next point
 in the store.
@@ -65,10 +70,10 @@ class Cut(NamedTuple):
 
 
 class _Basis(NamedTuple):
-    """What the backup coordinator had after writing its last backup point: the draft of the next point, and the topic
-    metadata.
+    """The draft of the next backup point and the topic metadata, as they were right after the last point was written.
 
-    If the next attempt finds the same draft and the same topics, it processes only the partitions that have changed.
+    If neither has been replaced by the time of the next point, the backup coordinator processes only the partitions
+    that have changed.
     """
 
     draft: Draft
@@ -264,8 +269,9 @@ class Coordinator:
     def _measure_rate(self, cut: Cut) -> None:
         """Updates the estimate of how many bytes are produced per backup interval.
 
-        The new bytes of a backup point are scaled by the time that has actually passed. A slow point collects more
-        records. Without scaling, that would raise the upload budget of the next point, and make it slower still.
+        The estimate sets how much old data a backup point may upload again for maintenance. A point that comes late has
+        the records of several intervals, so its new bytes are scaled down to one interval. Otherwise a late point would
+        raise the next point's budget, and that point would be later still.
         """
         draft, interval_s = self._writer.draft, self._context.interval_s
         if self._last_cut_s is not None:
@@ -302,11 +308,12 @@ class Coordinator:
         return partitions
 
     def _keep_unlisted_records(self, image: MetadataImage) -> Generator[None, None, None]:
-        """Keeps records in the backup although they were recently copied to tiered storage, as long as a restore would
-        not find them there.
+        """Keeps newly tiered records in the backup while a restore could not find them in tiered storage.
 
-        The backup normally leaves tiered records out. A restore finds their segments through the topic
-        `__remote_log_metadata`. If the backup of that topic is out of date, it may not list the newest segments.
+        The backup normally drops records once they are in tiered storage. A restore finds those records through the
+        topic `__remote_log_metadata`, which lists the remote segments. But if a leader of that topic has not reported
+        its log position, the topic's backup may lack the newest segments. This method then keeps the records of those
+        segments in the backup.
         """
         positions = self._positions
         topic = image.topics.by_name.get(REMOTE_LOG_METADATA_TOPIC)
@@ -378,8 +385,9 @@ class Coordinator:
     ) -> bool:
         """Whether anything has changed that justifies a new backup point.
 
-        A change of leader epochs alone does not count. The reason is that a copy of a cluster gets new leader epochs
-        when it starts. If a new epoch counted, the copy would write a point, and so take over the original's backup.
+        A change of leader epochs alone does not count. Suppose that someone starts a copy of this cluster's data
+        directories. The copy elects new leaders, even if it never gets a record. If that counted as a change, the copy
+        would write a point, and so take over the original's backup.
         """
         latest = self._writer.latest
         if latest is None or self._writer.draft.needs_full or self._writer.is_proof_deleted:

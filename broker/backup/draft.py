@@ -37,8 +37,11 @@ class Draft:
         self.lost_keys: set[str] = set()
         """The keys of objects that are lost from the store, so that the new backup point must not refer to them."""
         self._damaged_logs: dict[PartitionKey, int] = {} if previous is None else previous._damaged_logs
-        """Maps each compacted log that is damaged on disk to the leader epoch in which the damage was found. Until the
-        epoch changes, the damaged log does not replace the intact copy in the backup.
+        """The compacted logs whose upload as a whole has found damaged batches, each with the leader epoch of that
+        upload.
+
+        The backup has intact copies of those batches. So it does not try to replace its copy with the whole log again
+        until the partition has a new leader epoch.
         """
         self._changed: set[PartitionKey] = set()
         """The partitions whose backup has changed in this draft. All other partitions are the same as in the latest

@@ -1,15 +1,20 @@
-"""Finds the backup objects that still hold deleted records, so that their live data can be moved to new objects, and
-the old objects can expire.
+"""Erasure gets deleted records out of the backup store. This module finds the objects that may hold deleted records.
+Their live data is then uploaded to new objects, so that the old objects can expire.
 
-Records are deleted by retention, DeleteRecords, compaction, or topic deletion. A deleted record may remain inside a
-range that the backup still needs, or in an unreferenced part of an object. Consolidation also leaves unreferenced
-parts, and the backup does not record what they contained. So it is not known exactly which objects hold deleted
-records. But records only ever move to newer objects. It is therefore enough to track the newest object that may hold a
-deleted record, and to treat all older objects as suspect too.
+Retention, DeleteRecords, compaction and topic deletion remove records from the logs, but not from the store. There, a
+deleted record can be in two places:
 
-Deleted records leave the store within twice the retention window, plus the time of the rewrite: objects are rewritten
-at most once per window, and expire a window later. If the log start offset lies inside a batch, that whole batch stays,
-as it does on the broker's disk. This module does no I/O.
+- inside an offset range that the backup still needs for its other records;
+- in a part of an object that the backup no longer refers to.
+
+The backup does not record what such unused parts contain. For example, consolidation uploads a range again, and leaves
+the old copy behind. So the exact objects are unknown. But records only ever move to newer objects, so all old copies of
+a record are in older objects. This module therefore tracks the newest object that may hold a deleted record, and treats
+all older objects as suspect too.
+
+Objects are rewritten at most once per retention window, and the old objects expire a window later. So deleted records
+leave the store within two windows, plus the time of the rewrite. If the log start offset lies inside a batch, that
+whole batch stays, as it does on the broker's disk. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -32,8 +37,10 @@ class Erasure:
 
     def __init__(self) -> None:
         self.deleted_through = 0
-        """The number of the newest backup object that may hold deleted records. Only deletions since the start of the
-        last erasure pass count. An erasure pass rewrites backup objects to get deleted records out of the store.
+        """The number of the newest backup object that may hold deleted records, or 0 if there is none.
+
+        An erasure pass, which rewrites objects to get deleted records out of the store, resets this to 0 when it
+        begins. So the value covers only the records deleted since then.
         """
         self.in_progress = 0
         """The number of the newest backup object that the running erasure pass covers: the value of `deleted_through`

@@ -1,10 +1,15 @@
 """Deletes the backup points that are older than the retention window, and the objects that no newer point needs.
 
-Normally the expiry is first recorded in the next point, and the objects are deleted afterwards. Writing that point
-proves that this cluster still owns the backup. A full store has no room for new records, so a copy of the latest point
-records the expiry instead (`expire_in_full_store`). If even that copy does not fit, the objects are deleted first,
-after a listing has confirmed that this cluster wrote the newest point. `backup verify` then reports those objects as
-missing until a point has recorded the expiry.
+Expiry has two steps. First, a new point records which points have expired. Writing it also proves that this cluster
+still owns the backup. Then the objects are deleted.
+
+A full store needs other ways (`expire_in_full_store`):
+
+- There is no room for a point with new records. So the expiry is recorded in a copy of the latest point, which needs no
+  new data objects.
+- If even that copy does not fit, the objects are deleted first. A listing of the store must then confirm that the
+  newest point is still this cluster's. `backup verify` reports the deleted objects as missing until a point has
+  recorded the expiry.
 """
 
 from __future__ import annotations

@@ -1,16 +1,19 @@
 """Writes a final backup point after the broker has stopped serving, so that a clean shutdown loses no records.
 
-When a whole cluster stops, it loses its quorum and its backup coordinator along the way, so each broker acts alone. If
-no other broker has taken over a partition, the stopping broker uploads the whole log and marks the partition as final.
-For partitions that have been taken over, it uploads the committed records. The new leader might not upload them,
-because it may stop before it learns of its election.
+When a whole cluster stops, it loses its quorum and its backup coordinator along the way. So each stopping broker writes
+a point on its own:
 
-A final point is not a consistent snapshot across brokers, so all partitions that are not final are marked as stale.
-Once all partitions are final, nothing is missing, and the point is marked as a clean stop. A single node needs only one
-point for that.
+- If no other broker has taken over a partition, this broker uploads the log up to its end, and marks the partition as
+  *final*.
+- If another broker has taken over, this broker still uploads the committed records. The new leader may be stopping too,
+  and may never learn of its election.
 
-No coordinator will check that last point, and the operator may discard the disks on the assumption that the backup is
-complete. So the broker that writes the point also checks it, and repairs it as far as its own logs allow.
+Such a point is not a consistent snapshot across brokers, so it marks all partitions that are not final as stale. When
+the last broker stops, all partitions are normally final. Nothing is missing then, and the point is marked as a clean
+stop. A single node gets there with one point.
+
+After a clean stop, the operator may discard the disks and rely on the backup, and no coordinator is left to check it.
+So the broker that writes the last point also checks that point, and repairs the backup as far as its own logs allow.
 """
 
 from __future__ import annotations

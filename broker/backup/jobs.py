@@ -206,11 +206,13 @@ def read_time(store: ObjectStore, number: int, latest: PointHeader) -> int:
 
 
 def read_state(store: ObjectStore, header: PointHeader) -> tuple[bytes, str]:
-    """Reads what the backup contains at the backup point `header`. Returns that state, encoded, and a description of
-    any damage.
+    """Reads the backup's state (its partitions and their offset ranges) at the backup point `header`.
 
-    The state is encoded as a full point, which is much faster than pickling it. If the point is damaged, the state
-    comes from an earlier point, and may be used only to build the next point.
+    Returns the encoded state, and a description of any damage. The state is encoded like a full point, which is much
+    faster than pickling it.
+
+    If the point is damaged, the state of an earlier point is returned instead. That state may be used only as the basis
+    for the next point.
     """
     try:
         return encode_point(full_point(Chain(store).state(header.number))), ""
@@ -262,10 +264,10 @@ def compare_with_restored(store: ObjectStore, latest: PointHeader) -> tuple[Poin
 
 
 def append_point(store: ObjectStore, backup_id: Uuid, number: int, data: bytes) -> None:
-    """Writes an encoded backup point, after checking that the store has the expected id and the previous point.
+    """Writes an encoded backup point. Raises WrongStoreError unless the store has the expected id and the previous
+    point.
 
-    Checking for the previous point detects a store that was rolled back to a snapshot. The id would not show that,
-    because it stays the same.
+    Both checks are needed. A store that was rolled back to a snapshot keeps its id, but lacks the previous point.
     """
     confirm_store(store, backup_id)
     try:

@@ -38,10 +38,13 @@ class Piece(NamedTuple):
 class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
     """A log's offsets and list of segments at a cut, the instant that a backup point captures.
 
-    The snapshot keeps its own list of segments, because compaction may replace the log's segments after the cut. The
-    replacements may lack records that were only superseded after the cut. All snapshots of a cut are taken in a single
-    loop iteration, so `of` only copies references. A snapshot is reused for later cuts while all its fields still match
-    the log (position_table.py), so `position` must depend only on these fields.
+    The records are uploaded some time after the cut, and compaction may run in between. It may remove a record from
+    before the cut because of a newer record from after the cut, and the backup point would then have neither. So the
+    snapshot keeps the segments as they were at the cut.
+
+    All snapshots of a cut are taken in a single loop iteration, so `of` only copies references. A snapshot is reused
+    for later cuts while all its fields still match the log (position_table.py). `position` must therefore depend only
+    on these fields.
     """
 
     replica: Replica
@@ -127,8 +130,9 @@ class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
     def lost_ranges(self, start_offset: int, end_offset: int) -> list[Gap]:
         """Returns the offset ranges of lost records that have left no bytes in the segment files.
 
-        An upload finds damaged batches by reading them, but these ranges have no bytes to read. The backup must still
-        record these ranges as gaps. Otherwise the records would look as if compaction had removed them.
+        The backup must record lost records as gaps, or they would look as if compaction had removed them. An upload
+        normally finds the gaps by reading damaged batches. It cannot find these ranges that way, because there is
+        nothing to read.
         """
         return [
             Gap(max(hole.start_offset, start_offset), min(hole.end_offset, end_offset))

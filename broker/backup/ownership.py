@@ -1,19 +1,28 @@
 """Decides whether this cluster owns a backup, and so may continue it.
 
-The cluster id distinguishes this cluster from unrelated ones. The generation (the id of the restore that the data comes
-from) distinguishes a cluster from one that was restored from its backup. A copy of the data directories has the same
-cluster id and generation, so each backup point also names the last metadata record that its writer had. A new record is
-committed before each point. A copy made before the point therefore has a different record at that offset, or none.
+Three kinds of other cluster may write to the same store, and each is recognized in its own way:
 
-Retention, a repair or a new disk may have removed that record from a broker's log. So the point's writer also saves the
-record's identity in a file. A broker that finds the record neither in its log nor in that file asks the other brokers.
-A broker process that has been running since the point was written also proves ownership. The owner writes a new point
-as soon as it deletes the record from its log.
+- An unrelated cluster has a different cluster id.
+- A cluster that was restored from this backup has a different *generation*: the id of the restore that its data comes
+  from.
+- A copy of this cluster's data directories has the same cluster id and generation. But its metadata log differs from
+  the moment of copying on. So the writer of a backup point first commits a new metadata record, and names that record
+  in the point. A copy made before then has a different record at that offset, or none.
 
-A node that starts while its disk is not mounted restores itself from the backup, and so takes the backup over. When the
-node later starts with its real disk, it takes the backup back automatically if that loses nothing. For that, the run
-with the restored data must have stopped cleanly and received no records. Otherwise the operator decides, by naming the
-restore in `barnabas.backup.take.over`. The points that the restored node wrote are kept until they expire.
+Having the named record is thus the proof of ownership. But retention, a repair or a new disk can remove the record from
+a broker's metadata log. Then there are other proofs:
+
+- The point's writer has also saved the record's identity in a file.
+- Another broker of this cluster may have the record.
+- A broker process of this cluster may have been running since the point was written.
+
+The owner also writes a new point as soon as it deletes the named record from its log.
+
+A takeover can happen by accident. A node that starts while its disk is not mounted restores itself from the backup, and
+so takes the backup over. Later, the node starts with its real disk again. It takes the backup back automatically if
+nothing is lost that way: the restored node must have stopped cleanly and received no records. Otherwise the operator
+decides, by naming the restore in `barnabas.backup.take.over`. The points that the restored node wrote are kept until
+they expire.
 """
 
 from __future__ import annotations
@@ -115,10 +124,11 @@ def record_of(point: PointHeader) -> tuple[int, int, int]:
 
 
 async def forget_contradicted_records(context: BackupContext) -> None:
-    """Forgets each saved proof of backup ownership whose record is not in the metadata log.
+    """Drops each saved proof of backup ownership that the metadata log contradicts. This runs at each start.
 
-    A proof is the offset, epoch and timestamp of a metadata record that this broker had when it wrote a backup point.
-    This runs at each start, because the metadata log may have been replaced with an older copy.
+    When this broker writes a backup point, it saves the offset, epoch and timestamp of its latest metadata record as a
+    proof. The metadata log may since have been replaced with an older copy. A proof is dropped if the log has not
+    reached its offset, or has a different record there.
     """
     file = context.known_store
     reached = [each for each in file.store.metadata_records if each[0] <= context.image().offset]
@@ -182,10 +192,10 @@ async def _may_take_over(latest: PointHeader, context: BackupContext, brokers: B
 
 
 def adopt(state: BackupState, generation: str) -> BackupState:
-    """Returns a copy of `state` from which this cluster can continue another cluster's backup.
+    """Returns a copy of `state`, which another cluster wrote, from which this cluster can continue the backup.
 
-    The other cluster is either the original from which this cluster was restored, or a cluster that was restored from
-    the backup. `generation` is the id of the restore that created this cluster.
+    This is needed in two cases: this cluster was restored from the backup, or it takes its backup back from a restored
+    cluster. `generation` is the id of the restore that created this cluster.
 
     The next backup point must be a full point. All leader epochs are set to -1, which makes each leader compare the
     backed-up ranges with its log.

@@ -1,15 +1,16 @@
 """A broker's part in a backup point: it reports the high watermarks of the partitions that it leads, and uploads their
 new records.
 
-All brokers pause their high watermarks before any broker lets them advance again, so the reported offsets form a
-consistent snapshot of the cluster, called a cut. Everything that acts on a record (a consumer, a transaction marker, a
-response to acks=all) waits for a high watermark. So nothing in the cut depends on a record outside it. If brokers
-reported one after another without pausing, the backup could contain only part of a transaction.
+If brokers reported their high watermarks one after another, the backup could contain only part of a transaction. So all
+brokers first pause their high watermarks, and none lets them advance again until all have paused. The reported offsets
+then form a consistent snapshot of the cluster, called a *cut*.
 
-Appends continue during the pause. The pause lasts one round trip, and never waits for the store. If the backup
-coordinator is slow, the pause times out and the cut is discarded.
+Pausing the high watermarks is enough, because nothing acts on a record before the high watermark has passed it: no
+consumer, no transaction marker and no response to acks=all. So nothing in the cut can depend on a record outside the
+cut.
 
-The pause is limited to 50 ms; on a slow network that limit grows, up to 1 s.
+Appends continue during the pause. The pause lasts one round trip, and never waits for the store. It times out after 50
+ms, or after up to 1 s on a slow network, and the cut is then discarded.
 """
 
 from __future__ import annotations

@@ -4,10 +4,10 @@ Only committed records are uploaded, so ordinary truncation never concerns the b
 a power failure, the backup may have records that the leader lacks. Each new leader therefore compares the epoch of the
 backup's last offset with its own log, as it does for a follower. The backup then drops the offset ranges that differ.
 
-The backup of a compacted log must not mix old ranges with newer ranges that have since been compacted. If compaction
-has removed a tombstone or an abort marker, a restore would bring the old record back. So a compacted log is uploaded
-incrementally only if the new part reaches the log's end and still has all its records. Otherwise the whole log is
-uploaded, from one list of segments.
+Compacted logs need care. Suppose that the backup has a record, and the log later gets a tombstone for its key. If
+compaction removes the tombstone before it is uploaded, a restore would bring the record back. The same goes for an
+abort marker. So new records are added to the backup of a compacted log only if they reach the log's end, and compaction
+has removed none of them. Otherwise the whole log is uploaded again, from one snapshot of its segments.
 
 Damaged batches are left out, and recorded as gaps. An upload with a new gap does not replace intact ranges.
 """
@@ -93,12 +93,12 @@ def plan(
 def without_new_remote_segments(old: PartitionBackup | None, position: Position) -> Position:
     """Returns `position` with its tiered end offset lowered, so that newly tiered records stay in the backup.
 
-    The backup normally leaves out the records below the tiered end offset. But if the backed-up list of remote segments
-    is outdated, a restore would not find the newest segments. So the offset is lowered to its value in `old`, the
-    partition's current backup.
+    The backup normally drops the records below the tiered end offset, because a restore finds them in tiered storage.
+    That requires an up-to-date backup of the list of remote segments. Call this when that list is outdated. The offset
+    is then lowered to its value in `old`, the partition's current backup.
 
-    This works only while the local disk or the backup still has all newly tiered records. Otherwise `position` is
-    returned unchanged.
+    If some newly tiered records are neither on the local disk nor in the backup any more, they cannot be kept.
+    `position` is then returned unchanged.
     """
     tiered_end = 0 if old is None else old.tiered_end_offset
     uploaded_end = old.ranges[-1].end_offset if old is not None and old.ranges and not old.needs_upload else 0

@@ -131,9 +131,13 @@ def _find_changed(
 ) -> tuple[int, dict[PartitionKey, LogSnapshot]]:
     """Finds the logs that have changed since their snapshots in `known` were taken.
 
-    Returns two values: the number of replicas, changed or not, whose positions this broker reports for a backup point;
-    and a new snapshot of each changed log. A log has changed if it differs from any field of its snapshot. The
-    comparison is inlined, because it runs for every idle partition.
+    Returns two values:
+
+    - the number of replicas whose positions this broker reports for a backup point, whether changed or not;
+    - a new snapshot of each changed log.
+
+    Every field of a snapshot is compared with the log. The comparison is inlined, because it runs for every idle
+    partition.
     """
     count, changed = 0, {}
     for key, replica in replicas:

@@ -1,11 +1,12 @@
 """Re-uploads offset ranges that the backup already has. The work is spread over many backup points. Does no I/O.
 
-Consolidation, erasure and repair each make passes over all partitions. Each backup point continues a pass where the
-previous point stopped. So a pass eventually reaches the last partition, even if there is always new work in the first
-ones.
+Consolidation, erasure and repair each make *passes* over all partitions. One backup point does only a part of a pass,
+and the next point continues from there. So a pass eventually reaches the last partition, even if there is always new
+work in the first ones.
 
-In a compacted log, ranges are replaced individually only if the new upload has the same size as the old ranges, which
-shows that compaction has not changed them. Otherwise the whole log is uploaded; planning.py says why.
+The backup of a compacted log must not mix ranges from before and after a compaction (planning.py says why). So a
+re-uploaded range replaces the old ranges only if it has the same size, which shows that compaction has not changed it.
+If compaction has changed the range, the only option is to upload the whole log.
 """
 
 from __future__ import annotations
@@ -41,10 +42,10 @@ class RewritePass:
     def __init__(
         self, keys: Iterable[PartitionKey], choose: ChooseGroups, *, is_required: bool = False, is_repair: bool = False
     ) -> None:
-        """Prepares a pass that uploads the chosen ranges of the partitions in `keys` again.
+        """Prepares a pass over the partitions in `keys`. `choose` selects the offset ranges to upload again.
 
-        A compacted log that has changed can only be uploaded as a whole. So the pass normally skips such a log if it is
-        large. With `is_required`, the log is uploaded whatever its size.
+        If compaction has changed a selected range, the whole log has to be uploaded instead. The pass normally does
+        that only for small logs. With `is_required`, it does so for logs of any size.
         """
         self._keys = list(keys)
         self._choose = choose

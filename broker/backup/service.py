@@ -185,9 +185,11 @@ class BackupService:
     def may_delete(self, segment_id: Uuid, time_ms: int) -> bool:
         """Whether a remote segment may be deleted, because no backup point needs it any more.
 
-        `time_ms` is when the segment was marked for deletion. The first condition is that this time is before the
-        oldest backup point. But clocks may be wrong, so there is a second condition: the backup must have caught up
-        with the logs since this method first found the segment expired.
+        `time_ms` is when the segment was marked for deletion. Two conditions must hold:
+
+        - `time_ms` is before the oldest backup point, so that no point should refer to the segment.
+        - The backup has caught up with the logs since this method first found the first condition true. Even if the
+          clocks are wrong, the latest point then does not need the segment.
         """
         # In the other states the age may be from the store, and so from a wall clock.
         is_current = self.status.state in (State.OK, State.DAMAGED)
@@ -256,9 +258,10 @@ class BackupService:
     async def _claim_new_url(self) -> None:
         """Marks an empty store as encrypted, before the first backup point is written.
 
-        This protects a rolling restart that turns the backup on. No point is written until all brokers have the backup
-        URL. Meanwhile, a broker that has the URL but not the encryption secret may shut down. Without the mark, that
-        broker would write an unencrypted final point to the empty store.
+        Suppose that a rolling restart turns on an encrypted backup. No regular point is written until all brokers have
+        the backup URL, so the store stays empty for a while. A broker that has the URL, but lacks the encryption
+        secret, may shut down during that time. Without the mark, it would write its final point to the store
+        unencrypted.
         """
         context = self._context
         if context.store.secret is not None and not self._has_claimed and not context.known_store.store.id:
@@ -291,8 +294,12 @@ class BackupService:
     async def _is_fence_lifted(self) -> bool:
         """Whether the backup may resume, after it was stopped because another cluster seemed to own the store.
 
-        It may resume in three cases: the operator has ordered a takeover, this cluster's own store is back, or a broker
-        now has the metadata record that proves ownership. Raises FencedError while that record is still missing.
+        It may resume in three cases:
+
+        - The operator has ordered this cluster to take the backup over.
+        - The URL led to another cluster's store for a while, and now leads to this cluster's store again.
+        - No broker had the metadata record that proves ownership, and now one has. While the record is still missing,
+          this method raises FencedError.
         """
         context, known = self._context, self._context.known_store.store.id
         if isinstance(self._fence, TakenOverError) and self._fence.generation == generation_to_replace(context):
@@ -362,10 +369,11 @@ class BackupService:
         self._logged = status.state
 
     async def _remember_store(self, found: Uuid) -> None:
-        """Saves the backup id that was found in the store, and reports a replaced store if the id has changed.
+        """Saves the backup id that was found in the store. If it differs from the id saved earlier, reports that the
+        store has been replaced.
 
-        The report is cleared when the original store is back. It is also cleared once all backup points in the original
-        store would have expired anyway.
+        The report is cleared when the earlier id is found again, or once all backup points in the earlier store would
+        have expired anyway.
         """
         if found == ZERO_UUID:
             return

@@ -1,8 +1,8 @@
 """Uploads offset ranges of many logs to the backup store, in as few objects as possible.
 
-A span is a range of a partition's offsets. A thread finds the byte ranges for the next object, and opens their segment
-files. The I/O process then reads and uploads them. If retention, compaction or truncation changes a log meanwhile, that
-log's upload stays unfinished, and the other logs continue.
+For each object, a thread finds the byte ranges in the segment files, and opens those files. The I/O process then reads
+and uploads the bytes. If retention, compaction or truncation changes a log meanwhile, that log's upload stays
+unfinished, and the other logs continue. An offset range that the backup coordinator has requested is called a *span*.
 
 A broker writes one more object for every 2,000 partitions that change within a backup interval.
 """
@@ -41,9 +41,11 @@ FIRST_OBJECT_S: Final = 15.0
 """The target upload time for each object of the first backup point. `barnabas init` waits for signs of progress, and it
 sees progress only when an object is finished."""
 BACKLOG_BYTES: Final = 1 << 30
-"""The number of bytes after which an upload stops early, so that a failure during a long first backup loses little
-work. The coordinator keeps the uploaded part, and starts another upload for the rest. An upload stops early only within
-an offset range (span) that has `is_divisible` set.
+"""The number of bytes after which an upload stops early. The backup coordinator keeps the uploaded part, and starts
+another upload for the rest.
+
+That way, a failure during a long first backup loses little work. Only offset ranges with `Span.is_divisible` are cut
+short.
 """
 
 
@@ -135,10 +137,11 @@ class Uploader:
 
 
 def _add_result(planned: _PlannedRange, key: str, uploaded: UploadedRange) -> None:
-    """Adds an uploaded offset range to the result of its span, the larger range that the backup coordinator requested.
+    """Records that one part of a span has been uploaded. A span is an offset range that the backup coordinator has
+    requested, and a large span is uploaded in several parts.
 
-    If the range has no intact batch, it gets no entry of its own. A neighbouring range is extended over its offsets
-    instead.
+    A part without any intact batch gets no entry in the span's result. The entry of a neighbouring part is extended
+    over its offsets instead.
     """
     upload, end_offset = planned.upload, planned.end_offset
     ranges, last_epoch = upload.result.ranges, upload.snapshot.epoch_at(end_offset - 1)

@@ -1,16 +1,24 @@
 """Appends backup points to the store.
 
-A point is created with a conditional write, which fails if its number is taken. The writer then reads the backup again,
-and continues only if this cluster still owns it (ownership.py). The writer also reads the backup again if the store's
-id has changed; every upload and every point checks that id. An empty store gets a new id, so that the writer also
-notices when the former store comes back. A store that was reset to a snapshot keeps its id, so the writer also checks
-that the previous point exists.
+The store can change behind the writer's back in three ways:
 
-Timestamps of points ignore a jump of the wall clock for up to five minutes, and ages are measured by the monotonic
-clock. If the clock is wrong for longer, or is wrong when the broker starts, points get wrong timestamps. A restore with
-`--at`, and expiry, treat such points as if they had been made when the clock was corrected. If the brokers' clocks
-disagree, the clock of the broker that wrote the newest point is trusted. Time during which the broker was down counts
-towards expiry only after the broker has run for an hour.
+- Another writer adds a point. Points are created with a conditional write, so this writer's next point fails because
+  its number is taken.
+- The URL leads to a different store, for example because a volume was unmounted. Every upload and every point checks
+  the store's id to detect that. If the different store is empty, it gets a new id, so that a switch back to the first
+  store is detected too.
+- The store is reset to a snapshot. It keeps its id, so the writer also checks that the previous point exists.
+
+In each case the writer reads the backup again, and continues only if this cluster still owns it (ownership.py).
+
+Points have wall-clock timestamps, which a restore with `--at` and expiry rely on. A wrong clock is handled as follows:
+
+- If the clock jumps, the timestamps ignore the jump for up to five minutes. Ages are measured by the monotonic clock.
+- If the clock stays wrong for longer, or is wrong when the broker starts, points get wrong timestamps. Once the clock
+  is corrected, these points count as made at the moment of the correction.
+- If the brokers' clocks disagree, the clock of the broker that wrote the newest point is trusted.
+- After a restart, a clock that is ahead looks like a long downtime. So downtime counts towards expiry only after the
+  broker has run for an hour.
 """
 
 from __future__ import annotations
@@ -105,9 +113,9 @@ class PointWriter:
     def is_in_sync(self) -> bool:
         """Whether `latest` was recently confirmed to be the store's latest point. Writing a point requires this.
 
-        Suppose that `latest` is point 7, and another writer adds point 8. A conditional write of point 8 then fails, as
-        it should. But the other writer's point 8 eventually expires and is deleted. After that, the write would wrongly
-        succeed.
+        The conditional write alone does not protect against an old `latest`. Suppose that `latest` is point 7, and
+        another writer adds point 8. If this writer now writes point 8, the write fails, as it should. But once the
+        other writer's point 8 has expired and been deleted, the same write would succeed.
         """
         return self._clock.monotonic() - self._in_sync_s < self._context.expiry_period_s
 
