@@ -49,8 +49,11 @@ class Difference(msgspec.Struct, frozen=True, gc=False):
     None while the records at `offset` still differ.
     """
     search_offsets: dict[int, int] = {}
-    """For each other broker's id, the offset at which comparing the rest of the log (up to `search_end`) will resume.
-    These offsets are kept even if that comparison is interrupted because another differing record was found.
+    """How far the rest of the log has been compared with each other broker: the offset at which to resume, by broker
+    id.
+
+    The comparison ends at `search_end`. If it finds another differing record first, it is interrupted, but these
+    offsets are kept.
     """
 
     @property
@@ -111,9 +114,10 @@ class History(msgspec.Struct):
     differences: dict[str, Difference] = {}
     """The known differences between replicas, by partition name."""
     choices: Choices = ()
-    """For each partition whose replicas have differed, the operator's latest choice of which records to keep. A choice
-    is stored as long as the topic exists, because the backup may still have to apply it much later: the backup can be
-    reset to an earlier point, or be disabled for a while.
+    """For each partition whose replicas have differed, the operator's latest choice of which records to keep.
+
+    The backup may need a choice much later, for example after it was disabled for a while or reset to an earlier point.
+    So a choice is stored as long as its topic exists.
     """
 
     def recent_repairs(self, now_ms: int) -> list[Repair]:

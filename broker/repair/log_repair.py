@@ -1,9 +1,11 @@
 """Checks and repairs the segments of one replica.
 
-In a log without compaction, all replicas have the same batches, so any replica can fill a hole (a range of damaged or
-missing offsets). Replicas of a compacted log differ, because each compacts on its own. In a compacted log, fetched
-batches fill a hole directly only if they have exactly the size of the damaged bytes. Otherwise the closed segments are
-merged with those of an in-sync replica (storage/damage/segment_merge.py).
+A *hole* is a range of damaged or missing offsets. How it is filled depends on the log:
+
+- Without compaction, all replicas have the same batches. The missing batches are fetched from any replica.
+- With compaction, the replicas have different batches, because each compacts on its own. Fetched batches are used
+  directly only if they have exactly the size of the damaged bytes. Otherwise the log's closed segments are merged with
+  those of an in-sync replica (storage/damage/segment_merge.py).
 
 Disk access runs in a separate lane of the executor, while the log stays in use. Any step can therefore find that the
 log has changed, and raise LogChangedError.
@@ -209,12 +211,13 @@ class LogRepair:
             log.replace_lost_segment(segment, holes[0], self._manager.clock.wall_ms())
 
     async def rebuild_epochs(self) -> None:
-        """Rebuilds the log's leader epoch cache from its batches. Epochs above the partition's current leader epoch are
-        impossible, and are left out.
+        """Rebuilds the log's leader epoch cache from its batches, leaving out epochs above the partition's current
+        leader epoch.
 
-        One batch with an impossible epoch can be explained by damage. Several such batches suggest that the log has
-        diverged, and leaving out their epochs would hide that. So their records are first compared with an in-sync
-        replica. Raises OtherRecordsError if the records differ, and NoSourceError if no replica can be compared.
+        No valid batch can have such an epoch. If one batch has it, its epoch field is probably damaged. If several
+        batches do, the log may have diverged, and leaving out their epochs would hide that. So in that case their
+        records are first compared with an in-sync replica. Raises OtherRecordsError if the records differ, and
+        NoSourceError if no replica can be compared.
         """
         log = self._log
         epoch_max = self._replica.state.leader_epoch
@@ -379,9 +382,9 @@ class LogRepair:
     async def _may_be_compaction(self, segment: Segment, gaps: Sequence[Defect], peers: Peers) -> bool:
         """Whether the gaps in the log's offsets may come from compaction, although the topic is no longer compacted.
 
-        For example, compaction is turned off, and then a replica is added. That replica copies the leader's gaps
-        without knowing their cause. Such gaps must not be filled from a less compacted replica: deleted values could
-        come back without their tombstones.
+        For example, a topic is compacted for a while, and then compaction is turned off. A replica that is added later
+        copies the leader's log with its gaps, and does not know their cause. If it filled the gaps from a less
+        compacted replica, deleted values could come back without their tombstones.
         """
         log = self._log
         if await self._lane.run(shows_compaction, log.segments):
@@ -431,8 +434,9 @@ class LogRepair:
     def _check_no_difference_before(self, end_offset: int) -> None:
         """Raises NoSourceError if the replicas are known or suspected to have different records below `end_offset`.
 
-        Repairing a compacted log by merging it with another replica's would be unsafe then, because the merge removes
-        the intact local records that the other replica lacks.
+        A compacted log is repaired by merging it with another replica's log. The merge removes the intact local records
+        that the other replica lacks. If the replicas differ, that could destroy records that the operator wants to
+        keep.
         """
         offset = self._manager.find_difference(self._replica.topic_partition, self._replica.topic_id)
         if offset is not None and offset < end_offset:
@@ -485,8 +489,10 @@ class LogRepair:
         await self._store_manifest()
 
     async def restore_producers(self) -> None:
-        """Rebuilds the producer state and the transaction indexes once all damaged offset ranges are repaired. If the
-        state and the indexes were derived while the log was damaged, they lack the effects of the missing batches.
+        """Rebuilds the producer state and the transaction indexes once all damaged offset ranges are repaired.
+
+        Both are derived from the log's batches. If that happened while the log was damaged, they lack the effects of
+        the batches that were missing.
         """
         log = self._log
         offset = self._log.replay_offset

@@ -1,9 +1,11 @@
 """Hands over the leadership of a partition whose log is offline here, although the log directory is online.
 
-The controller learns only of failed directories, so it would leave this broker the leader of a log that it cannot
-serve. The broker assigns the replica to Kafka's LOST directory, which every controller respects. The broker does so
-only while another replica is in sync. Otherwise the result would be an unclean election, or a partition without any
-leader that could report the error to clients.
+The controller learns only of failed directories, not of single failed logs. So it would keep this broker as the leader
+of a log that the broker cannot serve. To force an election, the broker assigns the replica to Kafka's special LOST
+directory. Every controller treats a replica in that directory as offline.
+
+The broker does this only while another replica is in sync. Otherwise there would be an unclean election, or the
+partition would have no leader left to report the error to clients.
 """
 
 from __future__ import annotations

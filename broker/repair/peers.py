@@ -64,15 +64,18 @@ class Peers:
     async def read(
         self, offset: int, end_offset: int, ids: Sequence[int], *, allows_gaps: bool
     ) -> AsyncIterator[list[RecordBatch] | range]:
-        """Fetches the offsets from `offset` to `end_offset` from other replicas, and yields lists of batches. For each
-        part of that range, the brokers in `ids` are asked in order until one has the part.
+        """Fetches the offsets from `offset` to `end_offset` from other replicas, and yields lists of batches.
 
-        With `allows_gaps`, offsets that cannot be fetched because of damage on the other brokers are yielded as a
-        `range`. Any other failure raises NoSourceError.
+        For each part of the range, the brokers in `ids` are asked in order. If a broker's log skips some offsets, what
+        happens depends on the log:
 
-        In a log without compaction, an offset is skipped only if all brokers lack it, because one broker may have lost
-        it. In a compacted log, gaps are normal, and batches from several replicas should not be mixed. So the first
-        broker's response is used even if it has gaps. The next broker is asked only where the first has damage.
+        - Without compaction, that broker may have lost the records, so the next broker is asked. The offsets are
+          skipped only if all brokers lack them.
+        - With compaction, gaps are normal, and batches from several replicas should not be mixed. So the first broker's
+          response is used with its gaps. The next broker is asked only where the first is damaged.
+
+        If some offsets cannot be fetched because the other replicas are damaged too, they are yielded as a `range`.
+        Both that and skipping offsets require `allows_gaps`. Any other failure raises NoSourceError.
         """
         is_compacted = self._replica.log.may_have_gaps
         while offset < end_offset:

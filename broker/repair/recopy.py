@@ -152,9 +152,12 @@ class DifferentLogRecopy(LogRecopy):
     """Copies the leader's log to replace a follower's log that has different records. The follower keeps fetching into
     its old log meanwhile, so the ISR does not shrink, and writes with acks=all continue.
 
-    The copy can fetch only committed records, but the leader relies on this follower having every offset that it has
-    acknowledged. So at the end the fetching pauses, and the remaining records are copied from the old log. This is safe
-    for the records that arrived after the copy began, because they came from the same leader in the same epoch.
+    The copy can fetch only committed records. But the follower may already have acknowledged later records, and the
+    leader relies on it to keep them. So at the end the follower pauses fetching, and appends those later records from
+    its old log to the copy.
+
+    That is safe for the records that arrived after the copying began. They came from the same leader in the same epoch,
+    so they cannot differ from the leader's.
     """
 
     def __init__(self, manager: ReplicaManager, replica: Replica, replace_log: ReplaceLog, known_offset: int) -> None:

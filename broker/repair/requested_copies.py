@@ -1,6 +1,10 @@
-"""Runs the copies that `barnabas cluster keep-replica` requests, one at a time. A follower replaces its log with a copy
-of the leader's (`recopy.py`). On the leader, the request creates a stray log with the records that tiered storage
-lacks, so that they are preserved.
+"""Runs the copies that `barnabas cluster keep-replica` requests, one at a time.
+
+With that command, the operator chooses whose records to keep after replicas have diverged. The chosen replica becomes
+the leader, and the brokers get a request:
+
+- A follower replaces its log with a copy of the leader's (`recopy.py`).
+- The leader of a tiered partition looks for chosen records that tiered storage may lack, and saves them in a stray log.
 
 The operator's choice is stored, but the progress of a copy is not. After a restart, either the old log or the complete
 copy is in place, and the command repeats its request.

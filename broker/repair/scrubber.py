@@ -140,8 +140,8 @@ class Scrubber:
     def _will_read(self, name: TopicPartition) -> bool:
         """Whether a scrub is running here and has not finished the partition `name` yet.
 
-        If so, another broker's scrub may wait for this broker's digests of that partition. Two scrubs cannot deadlock
-        that way, because all brokers read the partitions in the same order.
+        If so, a scrub on another broker may wait until this broker has computed that partition's digests. All brokers
+        read the partitions in the same order, so two scrubs never wait for each other.
         """
         return self._is_running and (self._last_read is None or _order(*name) > _order(*self._last_read))
 

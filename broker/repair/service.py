@@ -43,8 +43,10 @@ READS_PER_SURVEY: Final = 8
 DIFFERENCES_LISTED: Final = 400
 """The most differences between replicas that a status response lists. More would not fit in the response."""
 RECHECK_BYTES_PER_S: Final = 8 << 20
-"""The rate in bytes per second that limits how often a segment is verified again while readers keep reporting it as
-damaged. For example, an 80 MiB segment is verified at most every 10 seconds.
+"""Limits the disk reads for a segment that readers keep reporting as damaged.
+
+The segment is verified again only after its size divided by this rate. For example, an 80 MiB segment is verified at
+most every 10 seconds.
 """
 
 
@@ -81,8 +83,10 @@ def _describe_accepted(log: Log) -> str:
 
 
 def _describe_blockage(replica: Replica) -> Blockage:
-    """Returns the facts that `doctor` needs to suggest a remedy for a log's damaged records. One fact is whether this
-    is the only replica. Another is the offset up to which records would have to be deleted to get rid of the damage.
+    """Returns the facts that `doctor` needs to suggest a remedy for a log's damaged records:
+
+    - whether this is the partition's only replica;
+    - the offset up to which the operator could delete records to get rid of the damage, if that is an option.
     """
     log = replica.log
     end_offset = log.holes[-1].end_offset
@@ -119,9 +123,10 @@ class RepairService:
         self._gaps: set[tuple[TopicPartition, int]] = set()
         self._missing: dict[str, str] = {}
         self.differences: dict[Replica, int] = {}
-        """For each replica, the offset at which a repair found intact records that differ from another replica's. The
-        entry is removed when the `comparison` package takes over tracking the difference. That happens only when the
-        offset is readable on both replicas.
+        """For each replica, the offset at which a repair found intact records that differ from another replica's.
+
+        The `comparison` package then tries to confirm the difference, which requires that both replicas can read the
+        offset. Once that package has stored the difference, the entry here is removed.
         """
         self._is_stopped = False
         self.repairs = 0
@@ -352,9 +357,10 @@ class RepairService:
         """Hands the leadership to another replica while this broker cannot repair its damaged records. After the
         repair, this replica may lead again.
 
-        Kafka has no request with which a leader resigns from one partition. Instead the broker assigns the replica to
-        the LOST directory, which keeps any controller from making it the leader. The broker does so only while another
-        replica is in sync; otherwise the partition would get no leader, or an unclean election.
+        Kafka has no request with which a leader resigns from one partition. Instead, the broker assigns the replica to
+        Kafka's special LOST directory, so that the controller treats the replica as offline. The broker does this only
+        while another replica is in sync. Otherwise the partition would be left without a leader, or get an unclean
+        election.
         """
         manager = self._manager
         known = manager.registration(replica)

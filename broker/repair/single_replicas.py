@@ -1,9 +1,10 @@
 """Decides which logs may continue automatically after they have lost their first or last segments
 (storage/damage/lost_ends.py).
 
-The loss of a log's last segments is accepted only while the node starts, because committed offsets and transactions may
-refer to those records. The broker's registration then does not list that log as intact (broker/node/run_state.py). So
-the controller records a data loss, and the coordinators adjust transactions and offsets as after a power failure.
+Committed offsets and transactions may refer to the records in a log's last segments, and must be adjusted if those are
+lost. So that loss is accepted only while the node starts. The broker then registers without listing the log as intact
+(broker/node/run_state.py). The controller records a data loss, and the coordinators adjust transactions and offsets as
+after a power failure.
 """
 
 from __future__ import annotations
@@ -23,9 +24,12 @@ logger = logging.getLogger(__name__)
 def may_accept_loss(topic: str, replicas: tuple[int, ...], node_id: int, *, is_tiered: bool) -> bool:
     """Whether a log that has lost records may automatically continue without them, with no decision by the operator.
 
-    That is allowed only for the sole replica of a partition that is not tiered. In any other case, the records could
-    still exist elsewhere, even on a replica that is down or out of sync. Continuing is never allowed for internal
-    topics, because the cluster would silently forget state.
+    All of these must hold:
+
+    - The log is the partition's only replica. Any other replica could still have the records, even if it is down or out
+      of sync.
+    - The topic is not tiered. Tiered storage could still have the records.
+    - The topic is not internal. The cluster would otherwise silently forget some of its state.
     """
     return replicas == (node_id,) and not is_tiered and topic not in INTERNAL_TOPICS
 

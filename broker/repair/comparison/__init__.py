@@ -10,18 +10,20 @@
     differences.py  stores the differences, checks them again, and compares the rest of a log to resolve them
     service.py      compares the replicas that return
 
+A *digest* is a checksum of the records in a range of offsets. The scrubber computes digests from the reads that it does
+anyway (`storage/damage/digests.py`). The ranges are aligned, and the digests of adjacent ranges can be added up. So two
+replicas can be compared even if their segments, or the widths of their ranges, differ.
+
 Different digests only show where to look. A difference is proven only by two different intact records at the same
 committed offset, so a missing record is never reported as a difference. Nothing here changes a log.
 
-The scrubber computes the digests from the reads that it does anyway (`storage/damage/digests.py`). Digests are sums
-over aligned ranges of offsets, so replicas need not agree on segments or on the width of the ranges. A follower that
-rejoins its leader is compared without a scrub, starting with the last batch that it had before it rejoined.
-docs/internals/repair.md lists what is not compared.
+A follower that rejoins its leader is compared without waiting for a scrub, starting with the last batch that it had
+before. docs/internals/repair.md lists what is not compared.
 
-Until the operator chooses one replica's records, all code that could destroy either version first asks
-`ReplicaManager.find_difference`. The only exceptions are truncation and the topic's own retention.
-`commands/clusters/operations/replica_copies.py` carries out the choice, and `broker/backup/choices.py` applies it to
-the backup.
+When replicas differ, the operator chooses whose records to keep. Until then, both versions must survive, so all code
+that could destroy either one first asks `ReplicaManager.find_difference`. The only exceptions are truncation and the
+topic's own retention. `commands/clusters/operations/replica_copies.py` carries out the choice, and
+`broker/backup/choices.py` applies it to the backup.
 
 Apache Kafka has no counterpart.
 """

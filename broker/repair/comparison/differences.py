@@ -1,12 +1,15 @@
 """Stores the offsets at which this broker's replicas are proven to differ from other replicas, and rechecks each such
 *difference* until it is resolved.
 
-Only one difference is stored per partition, so later offsets may differ too. When the records at the stored offset
-match again, the rest of the log must therefore be compared with every other replica. Until then the difference stays
-stored, and is called *ending*. That comparison waits for replicas that are down or out of sync.
+Only one offset is stored per partition, although later offsets may differ too. So a difference is resolved in two
+steps:
 
-A difference also stays stored in two other cases: a broker with one of the differing records is down, or retention has
-removed the offset from only some replicas.
+1. The records at the stored offset match again. The difference is now called *ending*.
+2. The rest of the log is compared with every other replica, and matches too. This step waits for replicas that are down
+   or out of sync.
+
+A record that cannot be read does not count as a match. So the difference stays while a broker with one of the differing
+records is down, or while retention has removed the offset from only some replicas.
 """
 
 from __future__ import annotations
@@ -75,9 +78,12 @@ class Differences:
         replicas. This broker has not confirmed the difference yet.
         """
         self._reports: dict[Replica, _Report] = {}
-        """The differences between replicas that other brokers have reported, at offsets that this broker has only in
-        tiered storage. This broker cannot compare those offsets itself. Its replica is still affected, because its
-        later records can match only one of the two differing replicas.
+        """The differences that other brokers have reported at offsets which this broker no longer has on its local
+        disk.
+
+        For example, brokers 1 and 2 differ at offset 100, and this broker has that offset only in tiered storage. It
+        cannot compare the offset itself. But its later records can match only one of those two brokers, so its replica
+        is affected too.
         """
         self._checked_epochs: dict[str, int] = {}
         """By partition name, the partition epoch at the time when the difference between that partition's replicas was
@@ -122,10 +128,11 @@ class Differences:
                 self._reports[replica] = _Report(offset, self._manager.clock.monotonic() + REPORT_VALID_S)
 
     def mark_removed_records(self, queries: Sequence[Query], results: Sequence[Result]) -> list[Result]:
-        """Returns a copy of `results`, which has this broker's answer to each of the `queries`.
+        """Returns a copy of `results` in which some answers are replaced with `RemovedRecord`. `results` has this
+        broker's answer to each of the `queries`.
 
-        An answer is replaced with `RemovedRecord` if its record was known to differ from another replica's, and
-        retention or compaction has since removed that record here.
+        An answer is replaced if this broker's record at the queried offset was known to differ from another replica's,
+        and retention or compaction has since removed that record.
         """
         find = self._manager.find_by_id
         return [
@@ -357,8 +364,9 @@ class Differences:
 def _find_rest(replica: Replica, ending: Difference, broker_id: int) -> range:
     """Returns the offsets that must still be compared with broker `broker_id` before a difference counts as resolved.
 
-    `ending` is a known difference between replicas, whose records at the differing offset now match again. The range is
-    empty if the broker got its replica only after the comparison of the rest of the log began.
+    `ending` is a difference between replicas whose records at the differing offset match again, so that only the rest
+    of the log remains to be compared. The range is empty if the comparison with that broker is complete, or if the
+    broker got its replica after the comparison began.
     """
     if ending.search_end is None or broker_id not in ending.search_offsets:
         return range(0)

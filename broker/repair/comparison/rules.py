@@ -40,15 +40,13 @@ class DigestComparison(NamedTuple):
 
 
 def find_comparable_end(replica: ReplicaFacts, leader_epoch: int, committed_end: int) -> int | None:
-    """Returns the offset up to which a replica must have the same records as the leader of `leader_epoch`. Returns None
-    if the replica may legitimately differ from that leader.
+    """Returns the offset up to which a replica must have the same records as the leader of `leader_epoch`.
 
-    For a replica in the ISR, the result is its high watermark. If the leader has accepted the replica's log, the result
-    can be as high as `committed_end`, the committed offset that the caller knows. This lets more records be compared,
-    because followers learn the high watermark late.
-
-    For any other replica, the result is None. Even its committed records may have been replaced by an unclean election
-    or a data loss.
+    - If the replica is that leader, or the leader has accepted its log, all its committed records must match. Followers
+      learn the high watermark late, so this also uses `committed_end`, the committed offset that the caller knows.
+    - Otherwise, if the replica is in the ISR, the records below its own high watermark must match.
+    - For any other replica, or one in another leader epoch, the result is None. An unclean election or a data loss may
+      have replaced even its committed records.
     """
     if replica.leader_epoch != leader_epoch:
         return None
@@ -97,12 +95,15 @@ def find_proof(own: Sequence[RecordHash], other: Sequence[RecordHash]) -> Proof 
 def update_hashes(
     known: Mapping[int, int], replicas: Collection[int], offset: int, results: Mapping[int, Result]
 ) -> dict[int, int]:
-    """Returns each broker's record hash at the offset where replicas differ, by broker id. The dictionary is a copy of
-    `known`, updated with the new `results`.
+    """Updates the hash of each broker's record at `offset`, where the replicas are known to differ.
 
-    A broker's hash is replaced if the broker now returns another record. The hash is dropped if the broker has no
-    record there, or is no longer in `replicas`. But if retention or compaction has removed the record, its hash is kept
-    until the record is removed on all brokers.
+    `known` has the earlier hashes, and `results` has the brokers' new answers, both by broker id. Returns a copy of
+    `known` with these changes:
+
+    - If a broker now has a different record, its hash is replaced.
+    - If a broker has no record at the offset, or is no longer in `replicas`, its hash is dropped.
+    - If a broker reports that retention or compaction has removed its record, its hash is kept. Once all brokers report
+      that, the result is empty.
     """
     hashes = dict(known)
     for broker_id, result in results.items():
@@ -117,11 +118,12 @@ def update_hashes(
 
 
 def mark_removed(result: Result, offset: int, own_difference: int | None) -> Result:
-    """Returns `RemovedRecord` if a replica used to have a differing record at `offset`, and `result` shows that this
-    record is gone. Otherwise returns `result`.
+    """Returns `RemovedRecord` if `result` shows that a replica no longer has the record at `offset` that differed from
+    another replica's. Otherwise returns `result`.
 
-    `own_difference` is the offset at which the replica is known to differ, or None. The replica is only known to have
-    had a record at that one offset. At another offset, a freshly copied log may never have had one.
+    `own_difference` is the offset at which this replica is known to differ, or None. Only at that offset is it certain
+    that the replica once had a record. At any other offset, a missing record may never have been there, for example in
+    a freshly copied log.
     """
     is_truncated = isinstance(result, Bounds) and offset >= result.log_end_offset
     is_removed = offset == own_difference and _lacks_offset(result, offset) and not is_truncated

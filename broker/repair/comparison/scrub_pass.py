@@ -1,9 +1,12 @@
 """Compares the logs that one pass of the scrubber reads with the other in-sync replicas.
 
-Each broker has digests from its own scrub, so comparing equal logs needs no extra read. A scrub that a user requested
-waits for the scrubs that the same command started on other brokers. Ranges for which the other broker has no digests
-are then read again. A scheduled scrub rereads only short ranges at the ends of a log. Longer ranges are compared when
-the other broker scrubs them.
+Each broker has digests (checksums of offset ranges) from its own scrub, so comparing equal logs needs no extra read. If
+the other broker has no digests for a range, what happens depends on the kind of scrub:
+
+- A scrub that a user requested first waits for the scrub that the same command started on the other broker. If a range
+  still has no digests, both brokers read it again.
+- In a scheduled scrub, both brokers read only short ranges at the ends of a log again. A longer range is compared
+  later, when the other broker scrubs it.
 """
 
 from __future__ import annotations
@@ -42,8 +45,10 @@ BATCH_BYTES: Final = 256 << 20
 SMALL_END_BYTES: Final = 4 * RANGE_BYTES_MIN
 SMALL_END_SHARE: Final = 1 / 12
 START_SPREAD_S: Final = 2.0
-"""The expected maximum time between the starts of different brokers' scrubs, when one command requests them all. A
-requested scrub accepts another broker's digests only if they are at most this much older than its own start.
+"""The expected maximum time between the starts of different brokers' scrubs, when one command requests them all.
+
+A requested scrub wants fresh digests from the other brokers. It accepts those that were computed at most this long
+before it started.
 """
 WAIT_MAX_S: Final = 600.0
 POLL_S: Final = 0.02

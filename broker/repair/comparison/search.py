@@ -56,8 +56,8 @@ class Search:
     def find_next_offset(self, wanted: range, searched_end: int) -> int | None:
         """Returns the offset at which the next search must continue, or None if all of `wanted` has been compared.
 
-        Comparing the range `wanted` can take several searches. This search was asked to cover the offsets below
-        `searched_end`.
+        `wanted` is the whole range to compare, which can take several searches. `searched_end` is the end of the part
+        that this search was given.
         """
         if self.proof is not None:
             return self.proof.offset
