@@ -7,8 +7,11 @@ locally. A node without an object store imports nothing from here. Read `manager
     reading, fetches, follower_start     reads for consumers, and the start of a follower after the remote part
     storage_manager                      all access to the object store
 
-A broker that has no object store configured may still host a tiered log. Such a broker leaves the log start offset and
-the leader epochs unchanged, so that no remote records are lost. It refuses trims and moves between directories with
-POLICY_VIOLATION, and leaves a deleted topic's objects in the store. While such a broker is a follower, DeleteRecords
-requests time out. It also stays out of sync if it needs remote records.
+A broker that has no object store configured may still host a tiered log. So that no remote records are lost, it never
+changes that log's start offset or the leader epochs of its remote part. This has consequences:
+
+- The broker refuses to trim the log or to move it between directories, with POLICY_VIOLATION.
+- It leaves a deleted topic's objects in the store.
+- While it is a follower, DeleteRecords requests time out.
+- It stays out of sync if it needs remote records to catch up.
 """

@@ -1,9 +1,10 @@
 """Finds the records that became unreadable when the operator accepted a new object store in place of the old one.
 
-The remote log metadata still lists the segments in the old store. So the log start offset stays below those segments,
-and consumers get errors when they reach them. The objects might still be copied over from the old store, so this module
-deletes nothing. `doctor` suggests the command that trims the log. Lost segments that are still on the local disk are
-copied again (`lost_copies.py`).
+The remote log metadata still lists the segments of the old store, and the log start offset still includes them. A
+consumer that reads their offsets gets errors. This module only reports those offsets and deletes nothing, because the
+operator might still copy the objects over from the old store. `doctor` suggests the command that trims the log instead.
+
+Segments that are still on the local disk are uploaded again to the new store (`lost_copies.py`).
 """
 
 from __future__ import annotations

@@ -1,11 +1,14 @@
 """The disk cache of remote segments. It holds decompressed and decrypted blocks of one or a few megabytes each.
 
-Each block is a file without a name, on the disk of a log directory. This has three benefits. Responses can use
-`sendfile`, an evicted block stays readable for responses that still use it, and a crash leaves nothing to clean up.
+Each block is a file without a name, on the disk of a log directory. This has three benefits:
 
-Most remote data is read once, by a consumer that replays a topic. So a block that a consumer has passed is evicted
-soon, usually before the kernel has written it to the disk. If such a block is downloaded a second time, it stays for as
-long as there is room (the 2Q policy).
+- Responses can use `sendfile`.
+- An evicted block stays readable for responses that still use it.
+- A crash leaves nothing to clean up.
+
+Most remote data is read once, by a consumer that replays a topic. So once a consumer has read past a block, the block
+is soon evicted, usually before the kernel has written it to the disk. If the same block is downloaded a second time, it
+is evidently read more than once, and stays for as long as there is room (the 2Q policy).
 
 Blocks are downloaded 8 MiB ahead of a consumer. A cache below 16 MiB has smaller blocks, and so makes more requests. A
 cache below 8 KiB, including a size of 0, keeps a single block of the largest size, and serves one read at a time.
@@ -31,8 +34,10 @@ _TEMPORARY_NAME: Final = ".remote-block-{node_id}.tmp"
 _FREE_SPACE_SHARE: Final = 4
 """The divisor that limits the cache to a quarter of the disk space that the logs leave free."""
 _HELD_SHARE: Final = 0.5
-"""The fraction of the cache that reads from remote storage may reserve. A read keeps its reservation until a fetch has
-used the read's result. The rest of the cache is for blocks that consumers are still reading.
+"""The fraction of the cache that reads from remote storage may reserve.
+
+A read reserves space when it starts, and keeps it until a fetch has used the result. The rest of the cache keeps the
+blocks that consumers will need for their next fetches.
 """
 PASSED_BLOCKS: Final = 8
 """How many blocks stay cached after a consumer has read past them, so that other consumers close behind it can use

@@ -38,8 +38,8 @@ class Guards(Protocol):
     def earliest_ms(self) -> int:
         """Returns the lowest timestamp that this broker may write into a DELETE_STARTED event.
 
-        `may_delete` enforces a waiting period that starts at that timestamp. If this broker's clock is behind, a
-        timestamp from that clock would make the period end too early.
+        `may_delete` keeps a segment's objects for some time after that timestamp, because the backup may still need
+        them. If this broker's clock is behind and its own time were written, the objects would be deleted too early.
         """
 
     def damaged_segments(self) -> Iterable[Uuid]:
@@ -91,11 +91,11 @@ class TieringContext:
         return self.layers().effective
 
     def limit_to_difference(self, replica: Replica, end_offset: int) -> int:
-        """Returns the lower of two offsets: `end_offset`, and the first offset at which the partition's replicas may
-        have different records.
+        """Returns `end_offset`, lowered to the first offset at which the partition's replicas may have different
+        records.
 
-        Tiering must stop at that offset, because the object store can hold only one version of the records. Until the
-        operator has chosen a replica, later records are neither copied nor deleted by local retention.
+        The object store can hold only one version of the records, and the operator has yet to choose which one. Until
+        then, the records from that offset on are neither copied to the store nor deleted by local retention.
         """
         offset = self.replicas.find_difference(replica.topic_partition, replica.topic_id)
         return end_offset if offset is None else min(offset, end_offset)

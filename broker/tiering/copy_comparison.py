@@ -27,12 +27,14 @@ LOAD_POLL_S: Final = 0.2
 
 
 def find_readable_end(segment: RemoteSegment, lineage: Lineage) -> int:
-    """Returns the offset up to which a consumer or a restore could read records from this remote segment instead of
-    from the local log. `lineage` has the local log's leader epochs.
+    """Returns the offset up to which this remote segment could be read in place of the local log. `lineage` has the
+    local log's leader epochs.
 
-    Consumers read the segment only as far as its leader epochs match those of the local log. A restore, however,
-    prefers the segment with the highest epoch. So if the segment has a later epoch than the local log, the whole
-    segment could be read.
+    There are two kinds of reader:
+
+    - A consumer reads the segment only as far as the segment's leader epochs match those of the local log.
+    - A restore from the backup prefers the segment with the highest epoch. If the segment has a later epoch than the
+      local log, a restore could read all of it.
     """
     last_offset = min(segment.end_offset, lineage.end_offset - 1)
     epoch = lineage.epoch_at(last_offset)

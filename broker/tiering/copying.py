@@ -3,9 +3,10 @@
     check the batches -> write COPY_STARTED -> upload -> write COPY_FINISHED -> the reader applies it -> local retention
 
 Because of this order, the metadata lists every object before it exists, and a local segment is deleted only after its
-copy is recorded. No copy starts while the store's health check fails, and none starts for offsets at which the replicas
-may have different records. `failed_copies.py` limits the attempts, and `deletion.py` removes the objects of failed
-attempts.
+copy is recorded.
+
+No copy starts while the store's health check fails. A segment is also not copied if the replicas may have different
+records in it. `failed_copies.py` limits the attempts, and `deletion.py` removes the objects of failed attempts.
 
 Counterpart: RemoteLogManager.RLMCopyTask.
 """

@@ -3,14 +3,19 @@ tiered.
 
     raise the log start offset -> write DELETE_STARTED -> remove the objects -> write DELETE_FINISHED
 
-The partition's leader does this. For a deleted topic, it is done by the leader of the `__remote_log_metadata` partition
-that holds the topic's events. All progress is stored in `__remote_log_metadata`, so another broker continues after a
-failure. The store is never listed: only objects that this cluster's metadata names are removed, and other clusters may
-share the prefix.
+The partition's leader does this. A deleted topic has no leader, so the work falls to the leader of the
+`__remote_log_metadata` partition that holds the topic's events. All progress is stored in `__remote_log_metadata`, so
+another broker can continue after a failure.
 
-A failed copy is deleted only if another copy has its records. The deletion also waits for twice
-`barnabas.tiered.failed.copy.delete.delay.ms`. The delay is needed because a write that timed out may still arrive. If
-the cluster has a backup, segments are also kept for as long as the backup may need them.
+Other clusters may share the store's prefix. So the store is never listed, and only objects that this cluster's metadata
+names are removed.
+
+Some deletions have to wait:
+
+- A failed copy is deleted only once another copy has its records.
+- An upload that timed out may still arrive, and would recreate a deleted object. So a failed copy is also kept for
+  twice `barnabas.tiered.failed.copy.delete.delay.ms`.
+- If the cluster has a backup, a segment is kept for as long as the backup may need it.
 
 Counterpart: RemoteLogManager.RLMExpirationTask and deleteRemoteLogPartition, which makes a single attempt.
 """
@@ -77,8 +82,9 @@ class SegmentDeleter:
         """Remembers the topics whose tiering this configuration change turns off, so that their remote segments can be
         deleted.
 
-        The controller accepts such a change only together with `remote.log.delete.on.disable`. The topics must be
-        remembered, because the user may remove `remote.log.delete.on.disable` before all objects are deleted.
+        The controller lets a user turn tiering off only together with `remote.log.delete.on.disable`, which confirms
+        the deletion. But the user may remove that setting again before all objects are deleted. Remembering the topic
+        lets the deletion continue.
         """
         layers = self._context.layers()
         for resource in changed:
@@ -169,11 +175,11 @@ class SegmentDeleter:
         )
 
     async def _expire_held(self, replica: Replica, start_offset: int, now_ms: int) -> int:
-        """Applies retention to the local segments that cannot be tiered because the partition's replicas have different
-        records. Returns the new log start offset.
+        """Applies retention to the local segments of a partition whose replicas have different records. Returns the new
+        log start offset.
 
-        Normally a segment of a tiered log expires only after it has been copied to remote storage. These segments are
-        not being copied, so they would never expire.
+        Normally a segment of a tiered log expires only after it has been copied to remote storage. But copying stops
+        where the replicas differ, so without this method the later segments would never expire.
         """
         log, segments = replica.log, uncopied_segments(replica.log)
         has_difference = self._context.replicas.has_difference(replica.topic_partition, replica.topic_id)
@@ -194,8 +200,9 @@ class SegmentDeleter:
     async def _abandoned(self, key: PartitionKey, replica: Replica | None) -> list[RemoteSegment]:
         """Returns the next remote segments to delete for a topic that is deleted or no longer tiered.
 
-        A topic also looks deleted if it is so new that this broker's cluster metadata does not have it yet. So this
-        method lists the segments, waits for the cluster metadata to catch up, and then checks the topic again.
+        A very new topic also looks deleted, because this broker's cluster metadata does not have it yet. So after
+        listing the segments, this method waits for the cluster metadata to catch up. It returns the segments only if
+        the topic is then still deleted or not tiered.
         """
         state = self._metadata.state.partition(*key)
         segments = _first_batch(chain(state.finished, state.copying.values()))

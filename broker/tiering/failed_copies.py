@@ -1,7 +1,9 @@
 """Remembers why a partition's segment copies fail, and limits the number of failed attempts in the remote log metadata.
 
-Each attempt normally gets a new segment id, because an upload that timed out may still complete later. After
-ATTEMPTS_MAX failures for one segment, the oldest attempt's id is reused, once its uploads can no longer complete.
+An upload that timed out may still complete later, and must not overwrite the objects of a newer attempt. So each
+attempt normally gets a new segment id, which adds an entry to the metadata. After ATTEMPTS_MAX failures for one
+segment, no more ids are added. The next attempt waits until the oldest attempt can no longer complete, and reuses that
+attempt's id.
 """
 
 from __future__ import annotations
@@ -12,8 +14,10 @@ from typing import Final
 from storage.remote.segment_metadata import RemoteSegment
 
 ATTEMPTS_MAX: Final = 20
-"""After this many failed uploads of one segment, new attempts reuse the remote segment ids of the old attempts. With
-the default retry intervals, the oldest attempt is by then too old to complete late, so its id is safe to reuse.
+"""After this many failed uploads of one segment, a new attempt reuses the remote segment id of the oldest attempt.
+
+That is safe only once the oldest attempt can no longer complete late. With the default retry intervals, this many
+attempts take long enough for that.
 """
 
 

@@ -1,14 +1,16 @@
 """The remote reads of Fetch requests.
 
 A fetch never waits for the store itself. It starts a read from remote storage, and meanwhile treats the partition as
-having no data. The read outlives the fetch, and its result is kept for the same fetch or a later one. So other
-partitions are not delayed, and a consumer makes progress however slow the store is. Apache Kafka discards a result that
-comes after remote.fetch.max.wait.ms.
+having no data. The read continues even if the fetch returns, and its result is kept for the same fetch or a later one.
+So other partitions are not delayed, and a consumer makes progress however slow the store is. Apache Kafka discards a
+result that comes after remote.fetch.max.wait.ms.
 
-A result holds blocks on the disk, which count against the cache's size. If other reads wait for that space, a result is
-dropped once its consumer seems gone: that is, when the consumer has been silent for twice its longest known pause
-between fetches. A slow consumer may lose its first result this way. But that consumer's next fetch shows how long it
-pauses, so later results are kept long enough.
+A kept result takes space in the disk cache, and its consumer may never come back for it. So if other reads are waiting
+for space, the results of consumers that seem gone are dropped. A consumer seems gone when it has not fetched for twice
+its longest pause so far.
+
+A slow consumer may lose its first result this way. Its next fetch then shows how long it pauses, and the next result is
+kept long enough.
 
 Counterpart: DelayedRemoteFetch, RemoteLogReader.
 """
@@ -80,14 +82,16 @@ class _Read:
 
 
 class PendingFetches:
-    """Runs the remote reads of Fetch requests, and keeps their results. Implements `RemoteFetches`. Each read is in one
-    of these dictionaries:
+    """Runs the remote reads of Fetch requests, and keeps their results. Implements `RemoteFetches`.
 
-    `_waiting`   for its turn, or for space in the cache
-    `_running`   reading, with space reserved
-    `_finished`  has a result that no fetch has used
-    `_taken`     used, and kept briefly; the first to give up its space
-    `_dropped`   abandoned; only its consumer's pause is remembered, for when it returns to `_waiting`
+    Each read is in one of these dictionaries:
+
+    - `_waiting`: it has not started, because too many reads are running or the cache has no space.
+    - `_running`: it is reading, and has reserved space in the cache.
+    - `_finished`: it has a result that no fetch has used yet.
+    - `_taken`: a fetch has used the result. The result is kept briefly, unless another read needs the space.
+    - `_dropped`: its consumer seemed gone, so it has no result. It only remembers how long the consumer pauses between
+      fetches, and returns to `_waiting` if the consumer asks again.
     """
 
     def __init__(self, context: TieringContext, reader: RemoteReader, cache: BlockCache) -> None:

@@ -1,10 +1,15 @@
 """Finds the offset at which a follower continues fetching, when the leader has the follower's next record only in
 remote storage.
 
-The follower needs a remote segment that ends at or after the leader's local start, and takes the leader epochs and the
-producer state from that segment. The leader confirms that the segment is part of its log. Apache Kafka checks only one
-of the segment's offsets. With follower.fetch.last.tiered.offset.enable, an empty follower also skips the leader's local
-segments that are already copied to remote storage (KIP-1023). Counterpart: TierStateMachine.
+The follower does not copy the remote records. It empties its log and restarts it after a remote segment, from which it
+takes the leader epochs and the producer state. That segment must reach the start of the leader's local log, so that the
+leader can serve everything after it.
+
+The follower first asks the leader to confirm that the whole segment is part of the leader's log. Apache Kafka checks
+only one of the segment's offsets.
+
+With follower.fetch.last.tiered.offset.enable, an empty follower also skips the leader's local segments that are already
+copied to remote storage (KIP-1023). Counterpart: TierStateMachine.
 """
 
 from __future__ import annotations

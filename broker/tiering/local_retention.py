@@ -1,9 +1,11 @@
 """Deletes the local segments of a tiered log, after this broker has verified that their copies are in the object store.
 
-The metadata entry for a copy proves only that some broker once uploaded it to the store in its own configuration. The
-objects may be gone by now, or this broker may have another store or no permission to read. So every replica checks each
-copy just before it deletes the local segment, without waiting for any other broker. If a copy is missing or wrong, the
-leader copies the segment again. The first copy stays in the metadata, because it may still exist in another store.
+The remote log metadata proves only that some broker once uploaded a copy, to whichever store that broker had
+configured. The objects may be gone by now. Or this broker may be configured with a different store, or lack the
+permission to read. So every replica checks each copy itself, just before it deletes the local segment.
+
+If a copy is missing or wrong, the leader uploads the segment again. The first copy stays in the metadata, because it
+may still exist in a different store.
 
 Local retention also closes an active segment that is past the local retention limit. If a copied segment has a
 timestamp in the future, its age is taken from the file's modification time instead.

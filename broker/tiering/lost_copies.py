@@ -1,9 +1,10 @@
 """Makes a leader upload a segment again if the object store has lost the copy, and the segment is still on the local
 disk.
 
-The backup's checks and `topic verify` report lost copies. The leader confirms each report by reading the copy itself,
-because the report may be outdated, or come from a broker that uses another store. The lost copy stays in the metadata,
-and readers use whichever copy is readable.
+The backup's checks and `topic verify` report lost copies. Such a report may be outdated, or come from a broker that
+uses a different store. So the leader first tries to read the copy itself.
+
+After the new upload, the metadata lists both copies, and readers use whichever one is readable.
 """
 
 from __future__ import annotations

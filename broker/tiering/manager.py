@@ -1,8 +1,11 @@
 """Creates the components of tiered storage, and schedules their work.
 
-A round goes through all tiered replicas, every remote.log.manager.task.interval.ms and soon after changes of the
-cluster's metadata. Each round decides from the current state alone, so it simply finds failed work again. Nothing here
-holds up the node's start: `__remote_log_metadata` is loaded while the node serves. Counterpart: RemoteLogManager.
+The work is done in rounds. A round goes through all tiered replicas, and queues whatever each of them needs. Rounds run
+every remote.log.manager.task.interval.ms, and soon after changes of the cluster's metadata. A round looks only at the
+current state, so work that has failed is simply found again by the next round.
+
+Nothing here holds up the node's start: `__remote_log_metadata` is loaded while the node serves. Counterpart:
+RemoteLogManager.
 """
 
 from __future__ import annotations

@@ -1,9 +1,10 @@
 """Follows all partitions of `__remote_log_metadata`, and applies their committed records to a `RemoteLogState`.
 
-One task per leader reads that leader's partitions: from the local logs if the leader is this broker, and otherwise with
-Fetch requests. The records are applied in time slices, while the node serves. A partition is *loaded* once it has been
-read up to the end offset that its leader reported after this broker started. Until then, a remote segment may exist
-although the `RemoteLogState` does not list it.
+There is one task for each broker that leads partitions of the topic. The task reads the local logs if that is this
+broker, and otherwise sends Fetch requests. The records are applied in time slices, while the node serves.
+
+After startup, the reader asks for each partition's end offset. The partition is *loaded* once it has been read up to
+that offset. Until then, the `RemoteLogState` may lack segments that exist.
 
 Counterpart: ConsumerTask, which reads only the partitions of its replicas, and starts over for each new replica.
 """

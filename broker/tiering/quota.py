@@ -1,8 +1,10 @@
-"""A rate limit in bytes per second, for all segment uploads or for all remote reads. It is a token bucket whose balance
-may become negative.
+"""A rate limit in bytes per second, for all segment uploads or for all remote reads.
 
-Counterpart: RLMQuotaManager, which forgets a transfer when its sample window ends. So Kafka transfers one segment per
-window, however low the limit is.
+It is a token bucket whose balance may become negative. So after a large segment, the next transfer waits until the
+whole segment is paid for.
+
+Counterpart: RLMQuotaManager, which forgets a transfer when its sample window ends. Kafka therefore transfers one
+segment per window, however low the limit is.
 """
 
 from __future__ import annotations

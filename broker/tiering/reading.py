@@ -1,10 +1,13 @@
 """Reads a tiered log below its local log start offset: records with their aborted transactions, and offsets by
 timestamp.
 
-Unlike in Apache Kafka, a read ends where its segment diverges from the log, so a consumer never gets records that an
-unclean election has discarded. A missing segment or a failing store is a retriable error. It is never
-OFFSET_OUT_OF_RANGE, because a consumer would then skip records. Counterpart: RemoteLogManager.read and
-findOffsetByTimestamp.
+After an unclean election, a remote segment may end with records that the log has discarded. Unlike in Apache Kafka, a
+read stops where the segment diverges from the log, so a consumer never gets those records.
+
+A missing segment or a failing store gives a retriable error. It never gives OFFSET_OUT_OF_RANGE, because a consumer
+would then skip records.
+
+Counterpart: RemoteLogManager.read and findOffsetByTimestamp.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
 """Keeps the log start offset and the leader epochs of each tiered log consistent with its remote segments.
 
-The logic is in `storage/remote/remote_part.py`. That logic goes through the metadata of all remote segments of a
-partition. So a log is inspected again only after something has changed, or while it has a problem.
+The comparison of a log with its remote segments is in `storage/remote/remote_part.py`. It is expensive, because it goes
+through the metadata of all the partition's segments. So this module repeats it only after something has changed, or
+while the log has a problem.
 """
 
 from __future__ import annotations

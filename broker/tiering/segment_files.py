@@ -1,9 +1,11 @@
 """Collects the data that is copied to remote storage with a closed segment. The functions block on the disk, and may
 run on any thread.
 
-The indexes come from the segment object, because the index files are completed only by the next flush. The producer
-snapshot at the segment's end may be missing or torn, for example after a crash. Apache Kafka then stops copying the
-partition for good. This module rebuilds the snapshot from an earlier snapshot and the batches.
+The indexes are taken from the `Segment` object, because the index files are incomplete until the next flush.
+
+The copy also needs the producer snapshot at the segment's end. That file may be missing or torn, for example after a
+crash. This module then rebuilds the snapshot from an earlier snapshot and the batches after it. Apache Kafka instead
+stops copying the partition for good.
 """
 
 from __future__ import annotations
@@ -39,10 +41,10 @@ class SegmentFiles(NamedTuple):
 
 
 class KnownProducers(NamedTuple):
-    """The producer snapshot at `offset`, kept from the copy of the previous segment.
+    """The producer snapshot at `offset`, kept in memory after the segment that ends there was copied to remote storage.
 
-    If the next segment's snapshot is missing, it is rebuilt from this one. Otherwise a series of segments without
-    snapshots would each need a rebuild from the same old snapshot, which takes quadratic time.
+    If the next segment's snapshot file is missing, it is rebuilt from this snapshot and that one segment. Otherwise,
+    when many files in a row are missing, every rebuild would start from the same old file, which takes quadratic time.
     """
 
     offset: int

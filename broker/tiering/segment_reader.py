@@ -167,11 +167,11 @@ class SegmentReader:
         return None
 
     async def _skip(self, batch: _Batch, limit: int, offset: int, timestamp: int = 2**63) -> int:
-        """Returns the file position at which a search should continue after `batch`. This is a fast path that skips
-        many small batches with one read.
+        """Returns the file position at which a search for `offset` or `timestamp` should continue after `batch`.
 
-        The search is for `offset` or `timestamp`, so a batch that reaches either is never skipped. Nor is a batch that
-        extends beyond the file position `limit`. If nothing can be skipped, the result is the end of `batch`.
+        This is a fast path that skips many small batches with one read. It stops before a batch that reaches `offset`
+        or `timestamp`, or that extends beyond the file position `limit`. If nothing can be skipped, the result is the
+        end of `batch`.
         """
         block_bytes = self._blocks.block_bytes
         end = min(batch.end + _SKIP_BYTES, batch.position - batch.position % block_bytes + block_bytes, limit)

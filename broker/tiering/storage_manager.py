@@ -1,14 +1,20 @@
 """Copies, reads and deletes remote segments, through the node's I/O process and two caches.
 
 It also runs a health check of the object store, at startup and after a failure, and repeats the check until it
-succeeds. So a wrong bucket or an outage is logged once and with its cause, and `doctor` can show it. Counterpart:
-RemoteStorageManager and RemoteIndexCache.
+succeeds. So a wrong bucket or an outage is logged once and with its cause, and `doctor` can show it.
 
-A request is repeated if it fails, or if its connection is idle for 30 seconds
-(`rsm.config.storage.s3.api.call.attempt.timeout`). So an upload finishes on a slow link, and one failed part does not
-restart the upload of the whole segment. Outside of Linux, an upload that hangs is repeated only after 22 minutes. The
-memory of the I/O process grows with `remote.log.reader.threads` and `rsm.config.chunk.size`, and with compression and
-encryption. MinIO and folders refuse topic names of over 232 characters.
+A single request to the store is repeated if it fails, or if its connection is idle for 30 seconds
+(`rsm.config.storage.s3.api.call.attempt.timeout`). Only idle time counts, so an upload can finish on a slow link. And
+only that request is repeated, so one failed part does not restart the upload of a whole segment.
+
+Limits:
+
+- Outside of Linux, an upload that hangs is repeated only after 22 minutes.
+- The memory of the I/O process grows with `remote.log.reader.threads` and `rsm.config.chunk.size`, and with compression
+  and encryption.
+- MinIO, and a folder that is used as the store, refuse topic names of over 232 characters.
+
+Counterpart: RemoteStorageManager and RemoteIndexCache.
 """
 
 from __future__ import annotations

@@ -1,13 +1,14 @@
 """Prevents copies and deletions in a store that is not this cluster's, such as an empty mount point.
 
-The store contains an object with a random id, and each broker remembers that id. A store with a different id, or with
-no id, is still accepted as the cluster's store in three cases:
+The store contains an object with a random id, and each broker remembers that id. If the store's id is missing or is not
+the remembered one, the broker accepts the store only in these cases:
 
-- The store has the newest segment that the remote log metadata lists. For a broker that remembers no id, any segment
-  from a small sample is enough.
-- The metadata lists no segments, and either the store has an id or the broker remembers none.
-- The operator has accepted the store with `barnabas.tiered.accept.store`. That setting names one specific replacement,
-  so it can safely stay set.
+- The store has the newest segment that the remote log metadata lists. If the broker remembers no id, any segment from a
+  small sample is enough.
+- The metadata lists no segments, so there are none to look for. But a broker that remembers an id still refuses a store
+  without any id.
+- The operator has accepted the store with `barnabas.tiered.accept.store`. That setting names one specific store, so it
+  can safely stay set.
 
 Apache Kafka has no counterpart.
 """
@@ -74,9 +75,11 @@ class StoreIdentity:
     def may_be_right(self) -> bool:
         """Whether uploads and deletions may be tried, because the object store may be this cluster's.
 
-        The value is False once the store has turned out to be a different one. It is also False while the store cannot
-        be checked yet: the broker remembers no store id, and is still loading the remote log metadata. The wait for
-        this metadata does not count as a failed upload.
+        The value is False in two cases:
+
+        - The store has turned out to be a different one.
+        - The store cannot be checked yet, because the broker remembers no store id and is still loading the remote log
+          metadata. Uploads then wait, instead of being tried and counted as failed.
         """
         return not self.problem and (bool(self._known.store.id) or self._metadata.is_complete or not self._is_in_doubt)
 
