@@ -10,8 +10,6 @@ from __future__ import annotations
 
 from typing import Final
 
-import msgspec
-
 from broker.coordinator.transactions.transaction import (
     Transaction,
     TransactionState,
@@ -19,12 +17,11 @@ from broker.coordinator.transactions.transaction import (
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.coordinator.transaction import TransactionLogKey, TransactionLogValue
 from protocol.errors import DecodeError
-from protocol.extensions.tags import Tag, decode_tag
+from protocol.extensions.tags import Tag, decode_tag, encode_tag
 from protocol.extensions.transaction_calls import Commit
 from protocol.ids import TopicPartition, by_topic
 
 FLEXIBLE_VALUE_TRANSACTION_VERSION: Final = 1
-_LAST_COMMIT: Final = int(Tag.LAST_COMMIT)
 
 
 def record_of(transaction: Transaction, transaction_version: int) -> CoordinatorRecord:
@@ -45,8 +42,7 @@ def record_of(transaction: Transaction, transaction_version: int) -> Coordinator
     value.client_transaction_version = transaction.client_version
     value.last_producer_epoch = transaction.last_epoch
     if transaction.last_commit is not None:
-        # `encode_tag` would make four calls, in each of a transaction's three records.
-        value.unknown_tagged_fields = {_LAST_COMMIT: msgspec.msgpack.encode(transaction.last_commit)}
+        encode_tag(value, Tag.LAST_COMMIT, transaction.last_commit)
     return CoordinatorRecord(key, value, 1)
 
 
