@@ -80,6 +80,18 @@ def keep_alive(bench: Bench, member_id: str, generation_id: int, duration_ms: in
         assert bench.heartbeat(member_id, generation_id) == ErrorCode.NONE
 
 
+async def test_an_offset_is_kept_for_a_week_after_the_last_member_however_old_its_commit_is() -> None:
+    bench = await started()
+    (member_id,), generation_id = bench.stable(protocols=consumer("t"))
+    bench.commit({T0: 1}, member_id, generation_id)
+    keep_alive(bench, member_id, generation_id, 3 * CHECK_MS)
+    now(bench.leave((member_id, None)))
+    bench.time.pass_ms(WEEK_MS - CHECK_MS)
+    assert bench.offsets() == {T0: 1}
+    bench.time.pass_ms(2 * CHECK_MS)
+    assert bench.offsets() == {}
+
+
 async def test_topics_that_a_stable_group_does_not_use_expire() -> None:
     bench = await started(offsets_retention_ms=3_600_000)
     (member_id,), generation_id = bench.stable(protocols=consumer("t"), session_ms=1_800_000)
