@@ -82,9 +82,9 @@ def keep_alive(bench: Bench, member_id: str, generation_id: int, duration_ms: in
 
 async def test_an_offset_is_kept_for_a_week_after_the_last_member_however_old_its_commit_is() -> None:
     bench = await started()
-    (member_id,), generation_id = bench.stable(protocols=consumer("t"))
+    (member_id,), generation_id = bench.stable(protocols=consumer("t"), session_ms=1_800_000)
     bench.commit({T0: 1}, member_id, generation_id)
-    keep_alive(bench, member_id, generation_id, 3 * CHECK_MS)
+    keep_alive(bench, member_id, generation_id, 5 * CHECK_MS)
     now(bench.leave((member_id, None)))
     bench.time.pass_ms(WEEK_MS - CHECK_MS)
     assert bench.offsets() == {T0: 1}
