@@ -14,8 +14,8 @@ from typing import Final
 REFRESH_S: Final = 5
 """How long the memory limit is cached, in seconds of real time.
 
-The simulator's clock is not used, because it runs so fast that the limit would be read thousands of times per real
-second.
+Real time is used even in simulation tests. The simulated clock runs so fast that the cache would expire thousands of
+times per real second.
 """
 
 
@@ -44,8 +44,8 @@ def _read_limit(root: Path, _period: int) -> int:
 def _list_limit_files(root: Path) -> Iterator[Path]:
     """Yields the paths of the files that hold the memory limits of this process's cgroup and its parent cgroups.
 
-    The parents' limits apply to the process too. Some of the paths may not exist: a container may see only the topmost
-    cgroup folder.
+    The parents' limits apply to the process too. Some of the paths may not exist, because inside a container only the
+    root folder of the cgroup hierarchy may be visible.
     """
     try:
         lines = os.fsdecode((root / "proc/self/cgroup").read_bytes()).splitlines()

@@ -63,8 +63,8 @@ class PeerErrorLog:
         `detail` changes.
 
         An error is logged only after it has lasted for `log_after_s`, counted from the first report with its `key`. If
-        unrelated errors share a key, several brief ones would thus look like one long error. In that case, pass the
-        real duration as `lasted_s`.
+        the caller uses one key for unrelated errors, several brief errors would look like one long error. Such a caller
+        should pass the current error's real duration as `lasted_s`.
         """
         now_s = self._now_s()
         self._forget(now_s)

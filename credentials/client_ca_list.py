@@ -1,8 +1,8 @@
 """Sets the list of accepted CAs that a TLS listener sends to clients. Clients use the list to choose their certificate.
 
-Python does not expose the OpenSSL function for this, so the function is called directly in the library that `ssl` is
-linked with. If Python has a statically linked OpenSSL, as uv's builds do, the function cannot be found. No list is sent
-then, and clients present their first certificate. Counterpart: X509TrustManager.getAcceptedIssuers.
+Python's `ssl` module cannot set this list, so this module calls the OpenSSL library directly. If Python has a
+statically linked OpenSSL, as uv's builds do, the OpenSSL function cannot be found. No list is sent then, and clients
+present their first certificate. Counterpart: X509TrustManager.getAcceptedIssuers.
 """
 
 from __future__ import annotations

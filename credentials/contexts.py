@@ -187,7 +187,8 @@ def _load(context: ssl.SSLContext, entry: KeyEntry) -> None:
 def _in_file(text: str) -> Iterator[str]:
     """Yields the path of an anonymous temporary file that contains the text.
 
-    The file can be read only once, because on macOS everyone who opens the path shares one file position.
+    Read the file only once. On macOS, opening the path again does not reset the file position, so a second read would
+    find nothing.
     """
     with _nameless_file() as file:
         file.write(text.encode())

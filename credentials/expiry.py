@@ -17,7 +17,8 @@ class Expiry(NamedTuple):
     lifetime_ms: int | None = None
     """The length of the certificate's validity period, or None for a CA certificate.
 
-    The length is needed only for the key store's own certificate, which may be renewed automatically.
+    The key store's own certificate may be short-lived and renewed automatically. The length is used to start the expiry
+    warning later for such a certificate, so that there is no warning as long as renewal works.
     """
 
 

@@ -14,7 +14,8 @@ SYSTEM_STORE_KEYS: Final = tuple(
 )
 """The names of Java's system properties for key stores and trust stores.
 
-The properties for a store apply only if the `ssl.*` properties do not configure that store.
+They are a fallback. For example, `javax.net.ssl.trustStore` applies only if Kafka's `ssl.*` properties configure no
+trust store.
 """
 _OF_ASSERTIONS: Final = (
     *("algorithm", "file", "template.file", "private.key.file", "private.key.passphrase"),

@@ -55,8 +55,8 @@ class Stores(NamedTuple):
     other_keys: Sequence[KeyEntry] = ()
     """The key store's keys other than `key`.
 
-    A client presents one of these keys instead of `key` if the server asks for a certificate from the CA that signed
-    it.
+    A client normally authenticates with `key`. In the TLS handshake, the server names the CAs that it accepts. If the
+    certificate of one of these other keys fits better, the client uses that key.
     """
 
 

@@ -68,9 +68,10 @@ class LaunchSpec(msgspec.Struct):
     base_path: str
     key: str
     advertised: list[tuple[str, int]] = []
-    """The advertised address of the Kafka listener that the gateway uses on its own node.
+    """The advertised address of the Kafka listener through which the gateway reaches its own node.
 
-    When a Metadata response names this address, the gateway connects to the bootstrap address in `client` instead.
+    Metadata responses name the node by this address. The gateway does not connect to it, but uses the bootstrap address
+    in `client` instead.
     """
     client_addresses: list[tuple[str, int]] = []
     """The advertised addresses that the console may suggest to its users, the preferred one first.
@@ -88,7 +89,8 @@ class LaunchSpec(msgspec.Struct):
 class _LogForwarder(logging.Handler):
     """Sends the gateway process's log records to the node that started the process.
 
-    The node writes them to its own log. From these records, it also tracks the requests that the registry has denied.
+    The node writes the records to its own log. If a record reports that the schema registry has denied a request, the
+    details of the denial are sent along, so that the node can track denied requests.
     """
 
     def emit(self, record: logging.LogRecord) -> None:
@@ -208,7 +210,7 @@ def wait_for_end(
     - The node has stopped.
     - A key store file has been replaced.
     - All services have been idle for `quiet_s`.
-    - The process has received nothing but health checks, and one of them has succeeded.
+    - The process was needed only for a health check: the check has succeeded, and no other request has arrived.
     """
     needed_s, request_count = clock(), 0
     while clock() - needed_s < quiet_s:

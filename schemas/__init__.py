@@ -12,8 +12,8 @@ languages. Values are converted from and to JSON in `avro/encoder.py`, `decoder.
 the results with stock clients.
 
 A schema's canonical text must stay identical to Confluent's, because registries that share a topic compare that text.
-This holds even where clients cannot load Confluent's text, as with a proto3 enum that has negative constants. In that
-case only the registry's response is corrected, and not the stored text (`protobuf/enum_order.py`).
+In a few cases, Confluent's text is one that clients cannot load, for example for a proto3 enum with negative constants.
+The registry still stores that text, and corrects it only in responses (`protobuf/enum_order.py`).
 
 `SCHEMA_EXAMPLES=5000` makes the tests in `tests/unit/schemas` generate that many random schemas.
 """

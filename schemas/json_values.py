@@ -129,9 +129,10 @@ def as_integer(value: Any) -> int | None:
 
 
 def as_float(value: float | Decimal, kind: str) -> float:
-    """Converts a number for a field of the kind `float` or `double`.
+    """Converts a JSON number to a float, for a schema field whose type (`kind`) is "float" or "double".
 
-    Raises MismatchError if it would overflow, underflow to zero, or is an integer that would lose digits.
+    Raises MismatchError if the number is too large for that type, or so small that it would become zero. An integer is
+    also rejected if it would lose digits.
     """
     try:
         number = float(value)

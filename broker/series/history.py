@@ -1,8 +1,9 @@
 """A broker's time series in memory, with the names of their topics and groups, and the broker's start times.
 
 This module does no I/O. The values of each minute or quarter of an hour go into a ring buffer, in a slot that is
-computed from the time. So a clock that is wrong for five minutes overwrites only the slots of five minutes, and the
-rest of the history survives. If a minute occurs twice because the clock was set back, its counts are added up.
+computed from the time. Suppose that the clock jumps to a wrong time, and is corrected five minutes later. Only the
+slots for those five wrong minutes are overwritten, and the rest of the history survives. If a minute occurs twice
+because the clock was set back, its counts are added up.
 """
 
 from __future__ import annotations
@@ -19,11 +20,12 @@ from protocol.extensions.series_call import GROUPS_MAX, POINTS_KEPT, TOPICS_MAX
 
 STARTS_MAX: Final = 200
 NAMES_PER_ROW: Final = 2
-"""How many topic or group names are kept, as a multiple of the number of time series that are recorded at once.
+"""Limits how many topic or group names are kept, as a multiple of how many topics or groups one sample can hold.
 
-More names than series are needed, because a topic or group that has been deleted or has lost its series still has old
-samples. Beyond this limit, the least recently used names are dropped. Queries then count their samples under `OTHERS`,
-the sum of everything without a series of its own.
+Only the most active topics and groups are recorded individually, and that set changes over time. Old samples still
+refer to the earlier ones, so more names are needed than one sample has. Beyond this limit, the least recently used
+names are dropped. Queries then count the values of a dropped name under `OTHERS`, the sum of everything that is not
+listed individually.
 """
 TOPICS_PER_GROUP_MAX: Final = 64
 TIMING_TOLERANCE: Final = 0.1
@@ -44,8 +46,11 @@ class Catalog(msgspec.Struct, frozen=True, array_like=True, tag=2):
     intact_since_ms: int = 0
     """The time of the last broker start that found the series file missing or damaged."""
     former_topics: Mapping[str, Mapping[str, int]] = {}
-    """The topics that each group no longer reads, as {group: {topic: minute}}. The minute is the last one in which the
-    group's lag may include that topic. Catalogs written by 0.7.0 lack this field."""
+    """The topics that each group used to read, as {group: {topic: last minute}}.
+
+    Up to that minute, the group's recorded lag may include the topic. So a user who may not describe the topic sees the
+    group's lag only after that minute. Catalogs written by 0.7.0 lack this field.
+    """
 
     def merge(self, later: Catalog, last_minute: int) -> Catalog:
         """Returns a new catalog of topic and group names that combines `self` with a `later` catalog. `last_minute` is

@@ -22,10 +22,10 @@ class SeriesPersister:
     def __init__(
         self, history: SeriesHistory, file: SeriesFile, executor: Executor, has_room: Callable[[], bool]
     ) -> None:
-        """`executor` must have exactly one thread.
+        """Prepares to load `history` from `file`, and to save its changes there.
 
-        While `has_room` returns False, changes to the time series are not written. That leaves the remaining disk space
-        for the partitions' records.
+        `executor` must have exactly one thread. While `has_room` returns False, changes are not written. That leaves
+        the remaining disk space for the partitions' records.
         """
         self._history = history
         self._file = file

@@ -123,9 +123,10 @@ class SeriesSampler:
     def _read_topics(self, sizes: dict[str, float]) -> Generator[None, None, dict[str, Candidate]]:
         """Returns each topic's size and its traffic since the last sample, by topic name.
 
-        Each broker records a time series only for the topics that are most active on it. A topic's total needs the
-        series of all brokers with a replica, so these brokers should choose the same topics. For that reason,
-        replication traffic counts as activity too, and the result includes topics that this broker only follows.
+        Each result also has an activity score, because a broker records time series only for its most active topics.
+        The console computes a topic's total from the series of all brokers that have a replica. So a topic that is busy
+        on its leaders should be recorded by its followers too. For that reason, replication traffic counts as activity,
+        and the result includes topics for which this broker has only follower replicas.
         """
         topics_stats = self._replicas.topics_stats
         counts: dict[TopicStats, tuple[int, ...]] = {}

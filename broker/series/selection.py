@@ -16,8 +16,10 @@ The topics or groups with the highest scores get their own time series. A score 
 keeps its series for a while after it becomes idle.
 """
 REPLACEMENT_FACTOR: Final = 2
-"""A topic or group takes over another one's time series only if it is this many times as active. Without this margin,
-two topics with similar activity would keep replacing each other, and both series would have gaps.
+"""How many times as active a topic or group must be to displace one that is already being recorded.
+
+Only a limited number of topics and groups get their own time series. Without this margin, two topics with similar
+activity would keep displacing each other, and both series would have gaps.
 """
 NAME_CHARACTERS_MAX: Final = 255
 

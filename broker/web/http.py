@@ -144,8 +144,8 @@ class HttpServer:
     def allows_host(self, header: bytes | None) -> bool:
         """Whether a request with this Host header is allowed.
 
-        A missing header is allowed, because browsers always send the header, but the health checks of load balancers
-        may not.
+        A request without the header is allowed, because the health checks of load balancers may omit it. That is safe:
+        the check protects against requests from web pages (DNS rebinding), and browsers always send the header.
         """
         if self.host_names is None or header is None:
             return True

@@ -85,11 +85,12 @@ class NodeSource:
     async def directories(self, brokers: Set[int]) -> Mapping[int, Sequence[Directory]]:
         """Asks the brokers for the state of their log directories, and returns it by broker id.
 
-        A broker that does not respond is left out.
+        The caller is checking whether some nodes can be stopped safely. A broker that does not respond is left out of
+        the result. A broker that need not be asked gets an empty entry:
 
-        Brokers that are about to stop are not asked, because their disks do not matter. If this node is a dedicated
-        controller and no broker is about to stop, no broker is asked at all. So a controller needs no credentials for
-        the brokers to check its own restart. A broker that is not asked has an empty entry in the result.
+        - A broker that is about to stop is not asked, because its disks do not matter.
+        - If this node is a dedicated controller and no broker is about to stop, no broker is asked. So a controller can
+          check its own restart without credentials for the brokers.
         """
         registered = self._image.cluster.brokers
         is_relevant = self._config.is_broker or not self._stopping.isdisjoint(registered)

@@ -15,7 +15,8 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 _LINK: Final = re.compile(r' (?:href|src|action|formaction|data-(?:load|live-from|copy))="(?=/)')
 """Matches an HTML attribute whose value is a URL that begins with a slash.
 
-Text from users cannot match, because its quotes are escaped in the HTML.
+Text that a page only displays, such as a record's value, cannot match. The pattern needs a literal `"`, and the
+templates escape that character in displayed text.
 """
 
 

@@ -78,11 +78,11 @@ class ClusterView:
         return len(groups) == len(self.sample.states) and all(each.lag_is_whole for each in groups)
 
     def count_nodes(self, checked: NodeStates) -> NodeStates:
-        """Returns which nodes are up and which are down.
+        """Returns which nodes are up and which are down, by combining two sources.
 
-        The console's poll of the cluster sees only the brokers that are unfenced or hold replicas. The state of all
-        other nodes, such as dedicated controllers, comes from `checked`, the result of the last `barnabas doctor`
-        check.
+        The first source is the console's own poll of the cluster. It covers only brokers that are unfenced or hold
+        replicas. The second source, `checked`, is the result of the last `barnabas doctor` check. It is used for the
+        remaining nodes, such as dedicated controllers.
         """
         listed = {each.id for each in self.snapshot.brokers}
         brokers = listed | list_replica_holders(self.snapshot)

@@ -185,8 +185,8 @@ class _Sampler:
 def _may_describe_cluster(client: Client) -> bool:
     """Whether the user has the Describe permission on the cluster. Also True if the permission is unknown.
 
-    The poller asks for log sizes only if this is True. Without the permission, every poll would send a request that the
-    broker denies.
+    Reading log sizes needs this permission. If the result is False, the poller does not ask for log sizes, because the
+    broker would deny the request in every poll.
     """
     try:
         response = client.ask(

@@ -1,8 +1,10 @@
-"""Protects the console with an access key.
+"""Protects the console with an access key, which is a secret that every visitor must present.
 
-The key is needed if the console would give visitors access to Kafka that they do not otherwise have. This happens if
-the gateway has its own Kafka credentials, or accepts connections from other machines. The key is part of the URL that
-is printed at startup. After the first visit, a cookie replaces the key.
+Without the key, the console could give visitors access to Kafka that they do not otherwise have. This is the case if
+the gateway has its own Kafka credentials, or accepts connections from other machines.
+
+The key is part of the URL that is printed at startup. On the first visit, the browser gets a cookie, and no longer
+needs the key in the URL.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """CSRF protection: each form carries a token that only this server's pages can know.
 
-The token is derived from a browser cookie, so nothing is stored here, and the forms on an open page still work after
-this process restarts.
+The token is a hash of a random id in the browser's cookie. The server therefore stores no tokens, and the forms on an
+open page still work after the server restarts.
 """
 
 from __future__ import annotations

@@ -84,7 +84,7 @@ class LoginRateLimiter:
 
 
 def _key(text: str) -> bytes:
-    """Hashes a session token or a client's source, for use as a dictionary key.
+    """Hashes a session token, or the client address and user name of a login attempt, for use as a dictionary key.
 
     The hash has a fixed size, and the timing of a lookup reveals nothing about the token.
     """

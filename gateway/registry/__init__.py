@@ -5,6 +5,7 @@ cluster/    the topic, leader election, forwarding and authorization
 calls/      the routes, and the format of requests and responses
 serving.py  assembles them
 
-A registration under a transitive compatibility level gets slower as the subject gains versions. The first such
-registration after the registry starts must also parse the stored versions.
+Under a transitive compatibility level, a new schema is compared with all earlier versions of its subject. So
+registration gets slower as the subject gains versions. The first registration after a restart is slower still, because
+it must parse the earlier versions.
 """

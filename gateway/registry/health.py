@@ -20,9 +20,11 @@ class HealthCheck:
     async def answer(self, request: Request) -> object:
         """Handles a health check request.
 
-        The check runs even if the request's login is rejected, so that a monitor with an outdated password still sees
-        failures. Such a request gets a 401 if the registry is healthy. If the check fails, the response says so, but
-        does not name the cause.
+        The check runs even if the request's login is rejected, so that a monitor with an outdated password still
+        notices failures. The response to a rejected login is one of these:
+
+        - If the registry is healthy, a 401.
+        - Otherwise, an error that reports the failure but hides its cause.
         """
         try:
             if self._authenticator is not None:

@@ -45,9 +45,9 @@ REQUEST_S: Final = 5.0
 PAUSE_S: Final = 0.02
 FORWARD_PAUSE_S: Final = 0.2
 HEALTH_PATIENCE: Final = 0.75
-"""How long a health check may wait, as a fraction of the request timeout.
+"""How long a health check waits for a problem to go away, as a fraction of the request timeout.
 
-The check waits for the registries to elect a leader, or for a new connection.
+The problem may be brief: the registries may be electing a leader, or this registry may be reconnecting to the cluster.
 """
 _NO_LEADER_THERE: Final = (errors.FORWARDING_FAILED, errors.NO_LEADER)
 
@@ -180,11 +180,13 @@ class Registry:
         return await self._change(row, request, body, user) if known is None else known
 
     def _prepare(self, row: Route, call: Call) -> Any:
-        """Answers a request that would change nothing, such as the registration of an existing schema.
+        """Answers a write request without writing, if the request would change nothing. Otherwise returns None.
 
-        Returns None if the request does need a write to `_schemas`. Before returning None, the leader does a dry run of
-        the request. The dry run parses and compares the schemas and caches the results, so the writer thread need not
-        do that work.
+        For example, a request may register a schema that already exists.
+
+        If a write is needed and this registry is the leader, the method first does a dry run of the request. The dry
+        run parses and compares the schemas, and caches the results. The single writer thread then need not do that slow
+        work.
         """
         assert row.shortcut is not None
         known = row.shortcut(call)

@@ -105,8 +105,8 @@ class Caller:
     def client(self, *, is_for_writing: bool = False) -> Iterator[Client]:
         """Lends a Kafka client that is logged in as the user of this request.
 
-        There is no limit on the number of clients that are lent this way. So call this only from work in an executor,
-        which limits how much runs at once.
+        This method does not limit how many clients are in use. So call it only inside a task that runs in an executor.
+        The executor limits the number of running tasks, and thereby the number of clients.
         """
         with self.user.clients.lend_without_limit(is_for_writing=is_for_writing) as client:
             try:

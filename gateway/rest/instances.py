@@ -6,8 +6,8 @@ seek. It holds no thread while a request waits for records. One timer schedules 
 Each user has a separate namespace of instances, so only the user that created an instance can find it. An instance ends
 when it is deleted, when it has had no request for `consumer.instance.timeout.ms`, or when the process exits.
 
-Very large groups are a limit. During a rebalance, every member of the group needs a thread, and fetches its topics'
-metadata separately. One group of 1,000 members on 1,000 partitions overloads a proxy.
+The proxy does not scale to very large consumer groups. During a rebalance, every member of the group needs a thread,
+and fetches its topics' metadata separately. One group of 1,000 members on 1,000 partitions overloads a proxy.
 """
 
 from __future__ import annotations
@@ -40,9 +40,10 @@ JOB_S: Final = 60.0
 The consumer may be busy with a rebalance, which can wait 45 s for a dead member.
 """
 JOINING_S: Final = 5.0
-"""The extra time that a request may wait while its consumer joins the group.
+"""The extra time that a request for records may take, beyond its own timeout, while the consumer joins its group.
 
-By default, Kafka delays the first rebalance of a new group by 3 s.
+By default, Kafka delays the first rebalance of a new group by 3 s. A request that deletes the consumer also waits at
+most this long for the consumer to close.
 """
 CLOSE_S: Final = 3.0
 TICK_S: Final = 0.05
@@ -95,9 +96,10 @@ class Instance:
         self.ended.set_running_or_notify_cancel()
 
     def claim(self) -> bool:
-        """Marks the consumer instance as running, and returns True if it was not running before.
+        """Reserves the right to call `run`, so that only one thread at a time runs this consumer instance.
 
-        If the result is True, the caller must schedule `run`.
+        Returns True if the caller got the reservation, and must now schedule `run`. Returns False if `run` is already
+        scheduled or running.
         """
         with self._lock:
             was_running, self._is_running, self.due_s = self._is_running, True, math.inf

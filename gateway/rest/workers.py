@@ -40,8 +40,8 @@ class Workers:
     def submit_background(self, works: list[Callable[[], None]]) -> None:
         """Queues short background tasks, for which a single thread is normally enough.
 
-        Call this periodically, even with an empty list. If a task has waited for DELAY_S or longer, each call doubles
-        the number of threads that work on the queue.
+        Call this periodically, even with an empty list, because each call also checks whether the threads keep up. If
+        the oldest queued task has waited for DELAY_S or longer, the call doubles the number of working threads.
         """
         now_s = time.monotonic()
         with self._lock:

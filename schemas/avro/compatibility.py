@@ -40,9 +40,10 @@ _INFO_CHARACTERS = 2_000
 
 
 class _Location(NamedTuple):
-    """A position in a schema, with the innermost record field that contains it.
+    """A position in a schema, for error messages. `field` is the innermost record field around the position.
 
-    The path is a linked list, so that adding a step costs the same at any depth.
+    The path from the schema's root is stored as a linked list through `parent`. So descending one level does not copy
+    the path.
     """
 
     parent: _Location | None = None

@@ -47,11 +47,14 @@ class Conflicts:
                 raise InvalidValueError(f"Clients would read another value. {describe_conflict(name)}")
 
     def check_read(self, data: bytes) -> None:
-        """Checks that some client would decode `data` as this schema does. Raises InvalidValueError otherwise.
+        """Checks that at least one client would decode `data` as this package does. Raises InvalidValueError otherwise.
 
-        The schema's references may define one type name in several ways, and a client uses just one of these
-        definitions throughout. So this method decodes `data` once with each definition. The check passes if one of the
-        results equals this schema's own result, or if none of the definitions can decode `data`.
+        The schema's references may have several different definitions of one type name. A client picks one of them, and
+        uses it wherever the name occurs. This method imitates such clients: it decodes `data` once with each
+        definition. The check passes in two cases:
+
+        - One of the results equals the value that this package decodes.
+        - None of the definitions can decode `data`.
         """
         own = self._read(self._own, data)
         for name, decoders in self._decoders.items():

@@ -31,7 +31,8 @@ _ABSENT: Any = object()
 class Form(Enum):
     """How JSON input represents Avro values: as plain JSON, in Avro's JSON encoding, or as a field's default.
 
-    The choice decides the meaning of a value that could be read in two ways.
+    Some JSON values are valid in several of these forms, with different meanings. The encoder's `Form` decides which
+    meaning applies.
     """
 
     PLAIN = auto()

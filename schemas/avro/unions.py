@@ -108,9 +108,12 @@ class Union:
     def find_branch(self, value: Any) -> tuple[str, Any]:
         """Finds the union branch of a decoded value, and returns (branch name, value without a wrapper).
 
-        The decoder may have wrapped the value as `{"branch": value}`, which names the branch. Otherwise the value's
-        Python type usually shows the branch, or its field names do, because a decoded record has all its fields. If
-        several branches remain, the value is encoded with each of them as a trial.
+        The branch is found in the first of these ways that gives a single answer:
+
+        1. The decoder has wrapped the value as `{"branch": value}`.
+        2. Only one branch fits the value's Python type. For an Avro record, the field names must match exactly too,
+           because a decoded record has all its fields.
+        3. The value is encoded with each branch as a trial, and the best fit wins.
         """
         indexes = self._candidates.get(type(value), [])
         if isinstance(value, dict):

@@ -65,10 +65,10 @@ class _Comparison:
     def run(self, reader: Node, writer: Node) -> list[Fault]:
         """Compares two JSON Schemas, and returns the incompatibilities.
 
-        In recursive schemas, the comparison of two subschemas can reach the same two subschemas again before it has a
-        result. To end the recursion, it assumes there that they are compatible. If they turn out to be incompatible,
-        other results may be wrong too. So before the schemas are reported as compatible, the comparison is repeated
-        without the wrong assumption.
+        In recursive schemas, comparing the subschemas A and B can lead to comparing A and B again. To end the
+        recursion, the inner comparison assumes that A and B are compatible. If the outer comparison then finds them
+        incompatible, any result that relied on the assumption may be wrong. So before it reports the schemas as
+        compatible, this method repeats the whole comparison, now knowing that A and B are incompatible.
         """
         while True:
             faults = finish(self._compare(reader, writer))

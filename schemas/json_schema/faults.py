@@ -19,8 +19,8 @@ class Step(NamedTuple):
 class Fault(NamedTuple):
     """One incompatibility between two subschemas.
 
-    The error's path is relative to these subschemas, and not to the root schema. That is because each pair of
-    subschemas is compared only once, and the same fault is reused for every path that leads to the pair.
+    `path` starts at these subschemas, and not at the root schema. Several paths from the root may lead to the same pair
+    of subschemas. The pair is compared only once, and its fault is reused for each of these paths.
     """
 
     error_type: str

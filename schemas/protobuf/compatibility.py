@@ -25,7 +25,8 @@ Fields: TypeAlias = dict[int, tuple[Field, Block | None]]
 class _Type(NamedTuple):
     """The resolved type of a Protobuf field.
 
-    A map has the same form whether it was declared as `map<...>` or as a repeated entry message.
+    A .proto file can declare a map as `map<...>`, or as a repeated message with a key and a value. Both declarations
+    give the same `_Type`.
     """
 
     # scalar, message or map

@@ -1,7 +1,8 @@
 """Converts Protobuf options between the syntax tree of a .proto file and a descriptor.
 
-Protobuf's own options are converted, and so are Confluent's `*_meta` options, because serializers read the tags of
-fields from those options. Other custom options are dropped, as in Confluent's registry.
+Protobuf's built-in options are converted. Confluent's custom `*_meta` options are converted too, because they hold the
+tags (labels such as PII) that serializers look for on fields. Other custom options are dropped, as in Confluent's
+registry.
 """
 
 from __future__ import annotations
@@ -27,7 +28,8 @@ _NEVER = {"uninterpreted_option"}
 def _meta_holder() -> Any:
     """Returns a Protobuf message class for decoding and encoding Confluent's `*_meta` options.
 
-    The class keeps an option's `params` in their original order, which a Protobuf map would not do.
+    Confluent declares an option's `params` as a map, but a Protobuf map does not keep the order of its entries. So this
+    class declares `params` as a list of key-value pairs, which has the same encoding.
     """
     from schemas.protobuf.to_descriptor import to_descriptor
 
@@ -88,7 +90,8 @@ def _value(field: Any, value: Any) -> Value:
 def write_options(element: Any, options: list[Option]) -> None:
     """Copies options from the syntax tree of a .proto file to a descriptor element, such as a field.
 
-    An option whose value does not match its declaration is skipped, since it has no effect on encoded values.
+    An option with an invalid value is skipped rather than reported, because such an option does not affect how records
+    are encoded.
     """
     for option in options:
         value = option.nested_value()

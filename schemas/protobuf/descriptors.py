@@ -7,7 +7,11 @@ from typing import Any
 from google.protobuf.descriptor import FieldDescriptor
 
 TYPE = "@type"
-"""The JSON key that holds the name of a message type. It is used inside an Any, and at the top of a record's value."""
+"""The JSON key that holds the name of a Protobuf message type.
+
+It appears in the JSON of a `google.protobuf.Any`. It may also appear in the outermost object of a record's value, where
+it selects one of the schema's message types.
+"""
 UNKNOWN = "@unknown"
 """The JSON key that holds the Base64-encoded bytes of any fields that the schema does not define."""
 

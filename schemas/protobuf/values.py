@@ -91,12 +91,12 @@ class Codec:
         return _read_indexes(data)[1]
 
     def decode(self, data: bytes, json_names: bool) -> Any:
-        """Decodes message indexes and a message to a JSON value.
+        """Decodes a Protobuf value to JSON. `data` begins with the message indexes, which identify the message type.
 
-        The JSON may later be passed to `encode`, which by default uses the first message type in the .proto file. If
-        the message has another type, `encode` normally fails on an unknown field. But if the first type also has all of
-        the JSON's fields, `encode` could silently use the wrong type. In that case the JSON gets an `@type` key that
-        names the real type.
+        The JSON normally does not name its message type. If it is later passed to `encode`, the first type in the
+        .proto file is assumed. For a message of another type, that usually fails on an unknown field. But if the first
+        type has all of the JSON's fields, `encode` could silently use the wrong type. To prevent that, such JSON gets
+        an `@type` key that names the real type.
         """
         try:
             indexes, start = _read_indexes(data)
@@ -135,9 +135,10 @@ def _invalid(name: str, error: Exception) -> InvalidValueError:
 
 
 def _index_bytes(indexes: tuple[int, ...]) -> bytes:
-    """Encodes message indexes as zigzag varints, preceded by their count.
+    """Encodes message indexes, which are the path to a message type in a .proto file, in Confluent's wire format.
 
-    As a special case, the index of the first message type in the file is encoded as a single 0.
+    The encoding is the number of indexes followed by the indexes, all as zigzag varints. As a special case, the path
+    `(0,)` to the file's first message type is encoded as a single zero byte.
     """
     out = bytearray()
     for number in (0,) if indexes == (0,) else (len(indexes), *indexes):

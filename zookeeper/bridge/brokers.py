@@ -76,7 +76,8 @@ def _is_foreign(tree: Tree, path: str, session: int) -> bool:
 def plan_brokers(cluster: Snapshot, tree: Tree, protocol: str, now_ms: int) -> Iterator[Change]:
     """Yields the changes that bring the znodes of the cluster id, the brokers and the controller up to date.
 
-    `protocol` is the bridge's security protocol; the znodes list the same broker addresses that the bridge itself uses.
+    Each broker's znode lists the address at which the bridge itself reaches that broker. `protocol` is the security
+    protocol of these addresses.
     """
     yield from write_if_changed(tree, CLUSTER_ID, write_object({"version": "1", "id": cluster.cluster_id}))
     for name in [*tree.children(BROKERS)]:

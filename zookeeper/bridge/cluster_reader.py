@@ -93,9 +93,10 @@ class ClusterReader:
             self._read(TOPIC, names[start : start + TOPICS_A_REQUEST], TOPIC_CONFIGS, OF_TOPIC)
 
     def _read_brokers(self, names: Sequence[str], altered: Iterable[str]) -> None:
-        """Reads the settings of new or altered brokers, and of one other broker, a different one in each poll.
+        """Reads the settings of all brokers that are new or in `altered`.
 
-        Each broker needs its own request, because only a broker itself can report its settings.
+        To notice changes by other clients, each call also rereads one more broker, in rotation. Each broker needs a
+        separate request, because a broker reports only its own settings.
         """
         if not self._brokers_turn:
             self._brokers_turn = [*names]

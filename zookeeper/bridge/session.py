@@ -109,9 +109,9 @@ class Session:
     def _read_ownership(self) -> Tree:
         """Reads the znodes that show whether a bridge or Apache Kafka owns this ZooKeeper path.
 
-        A bridge's znodes look like Kafka's, apart from the marker znode BRIDGE, which a bridge writes first. Another
-        bridge may be starting right now, so this method reads the marker last. If the marker is still missing then,
-        none of the znodes that were read before it came from a bridge.
+        A bridge writes the same znodes as Kafka, but first creates the marker znode BRIDGE. This method reads the
+        marker last, because another bridge may be starting right now. In the opposite order, it could find no marker,
+        then find the new bridge's znodes, and mistake them for Kafka's.
         """
         ids = [f"{BROKERS}/{name}" for name in self._names(BROKERS)]
         topics = {topic_path(name): Node() for name in self._names(TOPICS)}

@@ -35,8 +35,9 @@ class BridgeRunner:
     def ensure(self, session: int) -> None:
         """Starts the bridge's thread unless it is running.
 
-        `session` counts the ZooKeeper sessions that the node has opened. If this count has changed since the last call,
-        the thread is restarted, because the bridge needs a new ZooKeeper client too (see connection.py).
+        `session` counts the ZooKeeper sessions that the node has opened. The node opens a new session after a failure,
+        because ZooKeeper may have lost its data and would then reject the old client (see connection.py). The bridge's
+        own client has the same problem, so the thread is restarted whenever `session` changes.
         """
         is_recent = time.monotonic() - self._began_s < AGAIN_S
         if self._thread is not None and session == self._session and (self._thread.is_alive() or is_recent):

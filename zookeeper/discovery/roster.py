@@ -80,11 +80,11 @@ class Presence(Struct, frozen=True):
     is_running: bool = False
     leads: bool = False
     seen: tuple[str, ...] = ()
-    """The tokens (random ids) of the other starting processes that this process has seen in ZooKeeper.
+    """The tokens of the other starting processes that this process has seen in ZooKeeper.
 
-    Processes use this field to prove to each other that they are alive. A znode alone is no proof, because it outlives
-    a killed process for a while. But process A chooses a new token when it starts. So if A finds that token in the
-    `seen` of process B, then B was still alive after A had started.
+    A token is a random id that a process chooses when it starts. Processes use this field to prove to each other that
+    they are alive. A znode alone is no proof, because it outlives a killed process for a while. But if process A finds
+    its own token in the `seen` of process B, then B was still alive after A had started.
     """
 
 

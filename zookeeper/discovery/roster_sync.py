@@ -107,7 +107,8 @@ class RosterSync:
     async def _poll(self) -> bool:
         """Polls ZooKeeper once, and acts on the result.
 
-        Returns True if the normal poll interval applies, and False if the next poll should come sooner.
+        Returns False if the next poll should come sooner than normal. That is the case shortly after the node's start,
+        while this node is not ready or other nodes are waiting to start.
         """
         view = View()
         try:

@@ -50,8 +50,8 @@ class NodeState(NamedTuple):
 class KeepRoster(NamedTuple):
     """The decision to store the member list `roster` in ZooKeeper, unless ZooKeeper already has that list.
 
-    `lost` is normally empty. If all other voters have lost their disks, `lost` names those voters, and this node makes
-    itself the only voter.
+    `lost` is normally empty. If all other voters have lost their disks, it maps their node ids to their old directory
+    ids. This node then makes itself the only voter.
     """
 
     roster: Roster
@@ -120,8 +120,8 @@ def _lost_majority(own: NodeState, view: View, roster: Roster) -> dict[int, str]
 
     The result maps their node ids to their old directory ids. In any other situation, the result is empty.
 
-    The metadata log and ZooKeeper each have a list of the voters, and either list may be outdated. So the condition
-    must hold for both lists.
+    The metadata log and ZooKeeper each have a list of the voters, and either list may be outdated. So all other voters
+    in both lists must have lost their disks.
     """
     is_voter = own.voters.get(own.node_id) == own.presence.directory
     if not is_voter or own.leaderless_s < LEADERLESS_S or any(each.leads for each in view.others):

@@ -123,9 +123,12 @@ _USUAL_MAP: Final = str(BROKER_KEYS[PROTOCOL_MAP].default_text)
 def _find_controller_listener(texts: Mapping[str, str]) -> str:
     """Returns the name of the listener that the settings open for the controller, or "" if there is none.
 
-    An old file may still set controller.listener.names, from an earlier attempt to use KRaft. So the name in that
-    setting is used only if it appears in `listeners`, is not the only listener there, and is not the inter-broker
-    listener.
+    The name comes from controller.listener.names. That setting may be left over from an earlier attempt to use KRaft,
+    so the name is used only if all of these hold:
+
+    - It appears in `listeners`.
+    - `listeners` has another listener too.
+    - It is not the inter-broker listener.
     """
     name = texts.get(NAMES, "").partition(",")[0].strip().upper()
     opened = {entry.partition(":")[0].strip().upper() for entry in texts.get("listeners", "").split(",")} - {""}

@@ -19,11 +19,12 @@ from zookeeper.discovery.roster import Member, Presence, Roster, View, lost_vote
 
 OWN_CHROOT: Final = "give this cluster a chroot of its own: zookeeper.connect=HOST:PORT/NAME"
 UNNAMED_DELAYS: Final = 6
-"""How many times longer than normal a node waits to found a new cluster if old voters may still have their disks.
+"""The factor by which a node waits longer to found a new cluster if an old voter may still have its disk.
 
-A node replaces the cluster in ZooKeeper once all of that cluster's voters have come back with empty disks. But a node
-without `broker.id` may come back unrecognized, with no id. It could be one of the voters, or just an additional node
-while the voter is still down. The longer wait gives such a voter time to appear.
+Once all voters of a cluster have come back with empty disks, a node founds a new cluster in its place. But a node with
+an empty disk and without `broker.id` may have no id at all. It could be the last missing voter. It could also be an
+additional node, while the real voter is still down and has its data. The longer wait gives the real voter time to
+appear.
 """
 
 
@@ -99,8 +100,8 @@ def decide(own: StartingNode, view: View) -> Decision:
 def with_assigned_id(own: StartingNode, view: View) -> Presence:
     """Returns the node's announcement for ZooKeeper (`Presence`), with the automatically assigned node id filled in.
 
-    The id is looked up in the cluster's member list, first by this node's directory id, and then by its advertised
-    address.
+    A node without `broker.id` looks for its own entry in the cluster's member list, and takes the id from there. It
+    searches first by its directory id, and then by its advertised address. If there is no entry, the id stays None.
     """
     if own.presence.node_id is not None or view.roster is None:
         return own.presence

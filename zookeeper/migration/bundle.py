@@ -3,9 +3,10 @@
 The snapshot is in Raft's format. Each node copies the snapshot into its metadata log at its first start (takeover.py),
 and so all voters begin with the same committed records.
 
-A cluster may be migrated, rolled back and migrated again, and its epochs keep growing throughout. The snapshot's epoch
-is one above the controller epoch in ZooKeeper, and `--undo` writes the last KRaft epoch back as the controller epoch.
-So of two snapshots or metadata logs, the one with the higher epoch is always the more recent.
+A cluster may be migrated, rolled back and migrated again. Its epoch keeps growing throughout. A migration gives the
+snapshot an epoch one above the controller epoch in ZooKeeper. A rollback (`--undo`) writes the last KRaft epoch back to
+ZooKeeper as the controller epoch. So of two snapshots or metadata logs, the one with the higher epoch is always the
+more recent.
 """
 
 from __future__ import annotations

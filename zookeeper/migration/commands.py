@@ -148,7 +148,7 @@ def migrate(
     """Migrates a stopped cluster out of ZooKeeper, and writes the new nodes' files to `directory`.
 
     If `directory` is None, the function only prints the plan, or the status if the cluster has already been migrated.
-    After an interrupted run, a second run may write the same files again.
+    If a run was interrupted, it is safe to call this again: the second run writes the same files.
 
     Raises MigrationError or OSError.
     """

@@ -1,7 +1,8 @@
 """Reads the metadata of a stopped cluster from its disks, without writing.
 
-The logs of a majority of the controllers are enough. Each committed record is in at least one of those logs, and the
-most up-to-date log has all committed records. After a restart, the quorum would continue with that log too.
+The metadata logs of a majority of the controllers are enough. Raft guarantees that the most up-to-date log of any
+majority has all committed records, so this module reads that log. If these controllers were restarted, they would
+continue with the same log.
 """
 
 from __future__ import annotations

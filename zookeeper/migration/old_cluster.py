@@ -98,8 +98,9 @@ def read_cluster(tree: Tree, brokers: Sequence[OldBroker]) -> OldCluster:
 def old_release(tree: Tree, brokers: Sequence[OldBroker]) -> str:
     """Returns the oldest Kafka release that the old brokers might be running.
 
-    The release is taken from inter.broker.protocol.version. If no broker sets that property, the release is inferred
-    from whether the topics have ids. Guessing too old a release is harmless.
+    The release is taken from inter.broker.protocol.version. If no broker sets that property, the topics decide: if any
+    topic has an id, the result is the first release with topic ids. Otherwise it is the oldest supported release. The
+    guess may be too old, which is harmless.
     """
     named = [broker.settings.get("inter.broker.protocol.version", "") for broker in brokers]
     releases = [".".join(text.split("-")[0].split(".")[:2]) for text in named if text]

@@ -160,8 +160,8 @@ def user_nodes(
 ) -> Iterator[tuple[str, bytes]]:
     """Yields (path, data) for the config znode of each user, client or IP address that has quotas or SCRAM credentials.
 
-    Existing znodes whose quotas and credentials have been removed are included too. Any other settings in a znode are
-    kept.
+    An existing znode is also yielded if its quotas and credentials were deleted after the migration, so that the
+    rollback deletes them in ZooKeeper too. Settings that are neither quotas nor credentials stay in the znode.
     """
     configs: dict[str, dict[str, str]] = {}
     for path, _ in entities(tree):

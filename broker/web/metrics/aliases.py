@@ -27,8 +27,11 @@ gauges.
 OF_SENSORS: Final = frozenset({"Produce", "Fetch", "Request", "ControllerMutation", "plugins"}) | {
     f"{copied}Replication" for copied in ("Leader", "Follower", "AlterLogDirs")
 }
-"""The MBean types that hold Kafka sensors but have no hyphen in their name. Other sensor types need no list, because
-they are recognized by a hyphen, as in `socket-server-metrics`."""
+"""The MBean types that hold Kafka sensors, although their names have no hyphen.
+
+Kafka has two kinds of metrics: Yammer metrics, and sensors from its own metrics library. An MBean type with sensors is
+normally recognized by a hyphen in its name, as in `socket-server-metrics`. These types are the exceptions.
+"""
 ALL, USUAL = "all", "usual"
 """The values of metrics.names."""
 

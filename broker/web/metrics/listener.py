@@ -118,9 +118,11 @@ class MetricsListener:
     async def start(self) -> None:
         """Starts listening.
 
-        If the port is in use and `metrics.port` was set explicitly, the node fails to start. If it is the default port,
-        the node only logs a warning, and runs without metrics. Otherwise two nodes with plain Apache Kafka
-        configurations, which never set `metrics.port`, could not run on one host.
+        If the port is in use and `metrics.port` was set explicitly, the node fails to start.
+
+        If the default port is in use, the node only logs a warning, and runs without metrics. Configurations written
+        for Apache Kafka never set `metrics.port`, and two nodes with such configurations must be able to run on one
+        host.
         """
         host, port = self._config.metrics_host, self._config.metrics_port
         if port < 0:
@@ -144,8 +146,8 @@ class MetricsListener:
     def _find_host_names(self) -> set[str] | None:
         """Returns the host names that are allowed in a Host header, or None to allow all.
 
-        Names are restricted only if the server listens on a loopback address, because remote scrapers may know the node
-        by any name.
+        Names are restricted only if the server listens on loopback addresses alone. A server on any other address
+        allows all names, because remote scrapers may know the node by any name.
         """
         config = self._config
         is_local = all(ip_address(each.getsockname()[0]).is_loopback for each in self._bound)

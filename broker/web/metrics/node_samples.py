@@ -117,8 +117,8 @@ class NodeSamples:
     async def _gather(self, samples: Samples, slices: Slices, spaces: Mapping[str, Space]) -> None:
         """Adds the samples of all metrics to `samples`.
 
-        Metrics whose number grows with the cluster are added last. So if the page reaches its size limit, only those
-        metrics are dropped.
+        The `/metrics` page has a size limit, and samples beyond it are dropped. So the metrics that grow with the
+        cluster, such as those per partition, are added last. They are then the only ones that can be dropped.
         """
         node, earlier = self._node, self._earlier
         earlier.now_s = self._clock.monotonic()

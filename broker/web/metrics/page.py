@@ -33,9 +33,9 @@ ALL_TOPICS: Final = ""
 """The value of the `topic` label that stands for the total over all topics."""
 
 _HISTOGRAM_STEP: Final = 8
-"""The step between the internal histogram buckets that are exposed to Prometheus.
+"""Selects the histogram buckets that Prometheus sees. Of the node's finer internal buckets, it sees every eighth.
 
-With 8, every eighth bucket is exposed. The exposed bounds start at 10 us, and grow by a factor of 4.3.
+The upper bounds of the selected buckets start at 10 us, and each is 4.3 times the previous one.
 """
 _HISTOGRAM_BUCKETS: Final = tuple(range(0, len(BOUNDS_S), _HISTOGRAM_STEP))
 _BOUND_TEXTS: Final = tuple(f"{BOUNDS_S[index]:.3g}" for index in _HISTOGRAM_BUCKETS)
@@ -53,8 +53,8 @@ class Slices:
     def __init__(self, clock: Clock, cpu_s: Callable[[], float]) -> None:
         """Begins the first time slice.
 
-        `cpu_s` returns this thread's CPU time. Measuring CPU time keeps a busy host from inflating the cost of the
-        page.
+        `cpu_s` returns this thread's CPU time. It is used to measure how much work the page takes. Elapsed time would
+        overstate the work on a busy host, where the thread also waits for a CPU.
         """
         self._clock = clock
         self._cpu_s = cpu_s
@@ -108,7 +108,7 @@ class Samples:
     def _add(self, family: _Family, line: str, *, is_bounded: bool) -> None:
         """Adds a sample's line to a metric, unless the page would exceed its size limit.
 
-        The limit applies only with `is_bounded`, which is False for samples without labels.
+        With `is_bounded=False`, the line is added regardless of the limit. Callers use that for samples without labels.
         """
         if is_bounded:
             size = (len(line) + family.name_size) * family.name_count

@@ -43,10 +43,10 @@ class Moment(NamedTuple):
     down_brokers: tuple[int, ...] = ()
 
     def find_missing(self, values: Iterable[Value | None]) -> set[int]:
-        """Returns the ids of the brokers whose data the chart lacks in this time interval.
+        """Returns the ids of the brokers whose data is missing from the chart in this time interval.
 
-        `values` has one value for each of the chart's lines, and each value lists the brokers that it lacks. The result
-        combines these lists. If all values are None, the result is `self.missing_brokers`.
+        `values` has the value of each chart line in this interval, or None for a line without a value. The result
+        combines the `missing_brokers` of these values. If no line has a value, the result is `self.missing_brokers`.
         """
         if known := list(filter(None, values)):
             return {broker for each in known for broker in each.missing_brokers}
@@ -176,9 +176,11 @@ def _find_runs(flags: Iterable[bool]) -> list[tuple[int, int]]:
 def _trace(spans: Sequence[tuple[float, float]], heights: Sequence[str | None], first: int, end: int) -> str:
     """Returns the SVG path of a chart line through the points from index `first` to `end - 1`.
 
-    Each point covers a time span, whose left and right x coordinates are in `spans`. The line passes through the middle
-    of each span. Next to a gap in the data, the line is extended to the edge of the span. The path ends with a
-    zero-length stroke, which makes a single point visible.
+    Each point stands for a time interval. `spans` has the left and right x coordinates of each interval, and `heights`
+    has the y coordinate, or None if there is no data. The line passes through the middle of each interval. At both ends
+    of the data, and next to a gap, the line continues to the interval's edge.
+
+    The path ends with a stroke of zero length, so that a line with only one point is still visible.
     """
     points = []
     for index in range(first, min(end, len(spans))):

@@ -40,10 +40,11 @@ _WINDOW: Final = re.compile(r"([0-9]{1,14})-([0-9]{1,14})")
 def choose_range(text: str, extent: HistoryExtent | None, *, has_live: bool) -> tuple[str, TimeRange | None]:
     """Parses the URL's `range` parameter, and returns the name of the range and its `TimeRange`.
 
-    The `TimeRange` is None for live charts. The default range is a day, or less for a new cluster.
+    The `TimeRange` is None for live charts, which show the console's own polls of the cluster. The default range is a
+    day, or less for a new cluster.
 
-    A user may choose "week" when the brokers have recorded at most a day. The name is then still "week", but the
-    `TimeRange` is that of "day", which shows the same data at a higher resolution.
+    If the user chooses "week" but the brokers have recorded at most a day, the result is the name "week" with the
+    `TimeRange` of a day. The charts then show the same data at a higher resolution.
     """
     if extent is None or (has_live and text == LIVE):
         return LIVE, None

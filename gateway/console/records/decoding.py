@@ -29,8 +29,8 @@ class Json(DecodedJson):
 def for_copy(data: bytes | None) -> bytes | None:
     """Returns the bytes with which to prefill the produce form when the user copies a key or value.
 
-    Normally this is `data` itself. If `data` is JSON that was decoded from Protobuf, the name of the message type is
-    added.
+    Normally this is `data` itself. But `data` may be JSON that was decoded from a Protobuf message whose type is not
+    the first in its schema. The JSON then gets an `@type` field, so that the copy is encoded as the same message type.
     """
     return data.decoded.json_with_message if isinstance(data, Json) else data
 

@@ -77,9 +77,10 @@ def _is_connect(fields: Mapping[str, msgspec.Raw]) -> bool:
 
 
 def _is_debezium(fields: Mapping[str, msgspec.Raw]) -> bool:
-    """Whether JSON fields look like a Debezium event: they have `before` and `after`, or a Debezium `source`.
+    """Whether the fields of a JSON object look like a Debezium event.
 
-    `source` alone is enough, because some Connect converters omit a null `before` or `after`.
+    An event normally has both `before` and `after`. But some Connect converters omit a field that is null. So an object
+    also counts as an event if its `source` field has a `connector` or a `table`.
     """
     has_rows = fields.keys() >= {"before", "after"}
     return has_rows or not _read_object(bytes(fields.get("source", b""))).keys().isdisjoint(("connector", "table"))

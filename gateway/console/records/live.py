@@ -15,9 +15,10 @@ from gateway.console.records.cursor import Span
 from protocol.ids import TopicPartition
 
 NOT_STARTED: Final = Span(10**18 - 1, 10**18 - 1)
-"""The read position for a partition that has had no leader since the user opened the live view of records.
+"""The live view's read position for a partition that has had no leader since the user opened the view.
 
-This offset is beyond the end of any real log. So once the partition has a leader, reading starts at its log end.
+The live view moves any position that is beyond the log end back to the log end. This offset is beyond the end of every
+real log. So once the partition has a leader, the view shows only the records that arrive from then on.
 """
 
 

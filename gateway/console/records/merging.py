@@ -80,9 +80,10 @@ class Merger:
         return spans
 
     def _head(self, number: int) -> tuple[float, bool, int, int] | None:
-        """Returns the key by which a partition's next row is sorted in the merge, or None if no rows are left.
+        """Returns the sort key of a partition's next row, or None if the partition has no rows left.
 
-        The next row may not have been scanned yet. The key then uses the timestamp that the partition's scan has
+        The key is (timestamp, whether more scanning is needed, tie-breaker, partition number). If no scanned row is
+        waiting, the next row's timestamp is still unknown. The key then has the timestamp that the partition's scan has
         reached, and its second item is True.
         """
         sign = -1 if self._is_backwards else 1

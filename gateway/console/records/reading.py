@@ -85,10 +85,13 @@ def begin(
     time_ms: int | None = None,
     until_ms: int | None = None,
 ) -> Cursor:
-    """Returns the cursor for the first page of records.
+    """Returns the cursor for the first page of records. It has the offset range to read in each partition.
 
-    The range starts at `offset`, at `time_ms`, or else at the start of the log. A live view starts at the end.
-    `until_ms` sets an approximate end: the range may include some later records, and the search filters those out.
+    The ranges start at `offset`, at `time_ms`, or else at the start of the log. For the live view, which shows only new
+    records, they start at the log end.
+
+    With `until_ms`, the ranges end at about that time. They may include some later records, which the search filters
+    out.
     """
     wanted = [TopicPartition(topic.name, number) for number in topic.readable]
     ends = offsets_at(client, wanted, LATEST) if until_ms is None else find_ends(client, wanted, until_ms)

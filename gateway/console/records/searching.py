@@ -82,8 +82,9 @@ class Search(NamedTuple):
 def _may_have_schemas(payload: bytes, records: Sequence[RawRecord]) -> bool:
     """Whether any record in a batch may carry a schema id.
 
-    A schema id is either in a header, or in a key or value that begins with Confluent's magic byte. The magic byte is
-    zero, so such a key or value sorts first. It is therefore enough to check the smallest key and the smallest value.
+    A schema id is stored either in a record header, or at the start of a key or value, after a zero byte (Confluent's
+    magic byte). Byte strings that begin with zero sort before all others. So if any key or value has the magic byte,
+    the smallest one has it too, and only the smallest key and value are checked.
     """
     smallest = (min(filter(None, map(_COLUMNS[part], records)), default=b"") for part in ("value", "key"))
     return any(each.startswith(MAGIC) for each in smallest) or _HEADER_SUFFIX in payload

@@ -87,8 +87,9 @@ def row_of(partition: int, record: Record, columns: Sequence[Path] = (), *, is_t
 def _show_content(data: bytes | None) -> Preview:
     """Returns the preview of a record's value for the list of records.
 
-    If the value is an envelope, such as a Debezium event, the preview shows only its payload. Otherwise all rows would
-    begin with the same envelope text. If the user has chosen a format, envelopes are not unwrapped.
+    If the value is an envelope, such as a Debezium event, the preview shows only its payload. A preview is short, and
+    the start of the envelope would look the same in every row. The envelope is kept if the user has explicitly chosen a
+    format for values.
     """
     whole = shown(data, CUT)
     if not data or whole.kind != "text" or whole.format:
@@ -132,9 +133,10 @@ def shown(
 
 
 def _integer(data: bytes) -> int | None:
-    """Returns 4 or 8 bytes as a big-endian integer if they look like one, and otherwise None.
+    """Returns `data` as a signed big-endian integer if it looks like one, and otherwise None.
 
-    Shown in hex, such a number would lose its last digits in a narrow column.
+    Data looks like an integer if it has 4 or 8 bytes, and the first byte is 0x00 or 0xFF. The list of records would
+    otherwise show these bytes in hex, and a narrow column would cut off the last digits.
     """
     return int.from_bytes(data, signed=True) if len(data) in (4, 8) and data[0] in (0, 0xFF) else None
 

@@ -19,15 +19,16 @@ from gateway.console.records.fetching import range_reader
 from protocol.ids import TopicPartition
 
 LOOKAHEAD_OFFSETS: Final = 5000
-"""How many offsets a search with an end time first reads past that time, over all partitions together.
+"""How far a search for records up to an end time reads past that time, in offsets over all partitions together.
 
-Timestamps can be out of order, so these offsets may still hold records from before the end time.
+Timestamps can be out of order, so these offsets may still hold records from before the end time. This is only the first
+step: `find_ends` reads further if it still finds such records.
 """
 LOOKAHEAD_FETCHES: Final = 4
-"""A second limit on how far a search first reads past its end time, in fetches per partition.
+"""Shortens the look-ahead of LOOKAHEAD_OFFSETS for partitions with large records.
 
-The first limit, LOOKAHEAD_OFFSETS, counts offsets. If the records are large, reading that many offsets would take many
-fetches, and this limit is reached first.
+A search reads somewhat past its end time, because timestamps can be out of order. With large records, reading
+LOOKAHEAD_OFFSETS would take many fetches. So the first step covers at most this many fetches per partition.
 """
 SAMPLE_OFFSETS: Final = 100
 

@@ -48,8 +48,8 @@ def _take_marks(fetched: Fetched, offsets: deque[int]) -> dict[int, str]:
 
     Returns a map from offset to ABORTED or PENDING. Committed records have no entry.
 
-    One fetch may cover only some of the offsets. The function removes those from `offsets`, and the caller fetches
-    again for the rest.
+    One fetch may cover only the first few offsets. The function removes the covered offsets from `offsets`, and the
+    caller fetches again for the remaining ones.
     """
     if fetched.error_code:
         offsets.popleft()  # Retention has just deleted it.

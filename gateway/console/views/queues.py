@@ -93,10 +93,12 @@ def _count_dead(context: RequestContext, group: str) -> DeadCount:
 
 
 def _read_jobs(context: RequestContext, jobs: list[Job]) -> tuple[list[tuple[Job, Row | None]], str]:
-    """Reads the records at the offsets of a share group's `jobs`. Returns ((job, row) pairs, error text).
+    """Reads the records that a share group has to process. Each job names a partition and an offset.
 
-    A job is left out if its offset has no record, as with a transaction marker. The row is None if reading failed. The
-    error text is empty if all reads succeeded.
+    Returns a list of (job, table row with the record), and an error text. If a partition cannot be read, its jobs have
+    None as the row, and the error text says why. Otherwise the error text is empty.
+
+    A job is left out if there is no record at its offset, for example because the offset holds a transaction marker.
     """
     rows: dict[tuple[TopicPartition, int], Row] = {}
     unread, problem = set(), ""

@@ -12,8 +12,8 @@ GIVEN: Final = ("application/vnd.schemaregistry.v1+json", "application/vnd.schem
 _UNNAMED: Final = ("", "application/x-www-form-urlencoded", "text/plain")
 """The non-JSON content types for which a request body is parsed as JSON anyway.
 
-`curl -d` and JavaScript's `fetch` send these types by default. Confluent's registry rejects form encoding and
-text/plain.
+`curl -d` and JavaScript's `fetch` send these types if the user sets none. This registry is more tolerant here than
+Confluent's, which rejects form encoding and text/plain.
 """
 _TAKEN: Final = frozenset((*GIVEN, "application/octet-stream", *_UNNAMED))
 

@@ -110,9 +110,11 @@ def delete_context(call: Call) -> Outcome[Response]:
 def associations(call: Call) -> list[dict[str, Any]]:
     """Lists the associations between subjects and resources such as topics.
 
-    Serializers call this first, and use the subject `{topic}-value` if the topic has no association. This registry
-    never creates associations, because version 7 of Confluent's registry stops reading `_schemas` when it meets an
-    association record.
+    A serializer calls this to find the subject for a topic. If the topic has no association, the serializer uses the
+    subject `{topic}-value`.
+
+    This registry only reads associations, and never creates them. It may share `_schemas` with version 7 of Confluent's
+    registry, which stops reading the topic at the first association record.
     """
     request = call.request
     wanted = {name: [value] for name, value in request.names.items() if name.startswith("resource") and value != "-"}

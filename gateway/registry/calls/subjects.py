@@ -71,11 +71,13 @@ def register(call: Call) -> Outcome[dict[str, Any]]:
 
 
 def _receipt(call: Call, schema_request: drafts.RegisterSchemaRequest, stored: Version) -> dict[str, Any]:
-    """Builds the response to a schema registration.
+    """Builds the response to a schema registration: either the whole stored version, or only its schema id.
 
-    A newer client gets the whole stored version, and an old client normally gets only the schema id. But the stored
-    version may have other metadata or rules than the client sent. Clients have to run the stored rules, so in that case
-    an old client gets the whole version too.
+    The whole version is returned in two cases:
+
+    - The client accepts the response fields that newer registries have added.
+    - The stored metadata or rules differ from those in the request. Clients have to run the stored rules, so even an
+      old client must receive them.
     """
     if call.takes_new_fields or (stored.metadata, stored.rule_set) != (
         schema_request.metadata,

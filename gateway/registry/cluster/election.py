@@ -6,8 +6,9 @@ A registry trusts the election result for one session timeout after its last suc
 may have elected another leader.
 
 Joining the group can be slow: the coordinator may wait for `group.initial.rebalance.delay.ms`, or for the session of a
-killed registry to expire. To spare its first write that wait, a registry first looks at the group's members. If none
-has another URL than its own, it acts as leader at once, while it is still joining.
+killed registry to expire. The registry's first write should not have to wait that long. So before joining, a registry
+lists the group's members. If the group is empty, or all members have this registry's own URL, the registry acts as
+leader at once.
 
 Two registries that start together may then both lead briefly. That is safe, because the broker appends a registry's
 batch only if the other registry has not written meanwhile (see `topic.py`).

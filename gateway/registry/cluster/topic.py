@@ -223,9 +223,10 @@ class SchemasTopic:
             self._require_syncs(resource)
 
     def _require_syncs(self, resource: Resource) -> None:
-        """Sets flush.messages=1 on the schemas topic, or logs a warning if the cluster rejects the change.
+        """Sets flush.messages=1 on the schemas topic, so that a power failure cannot lose a registered schema.
 
-        This is needed only for a topic with a custom name. Barnabas nodes sync `_schemas` to disk by default.
+        If the cluster rejects the change, a warning is logged. The setting is needed only if the topic has a custom
+        name, because Barnabas nodes always sync writes to a topic named `_schemas`.
         """
         try:
             alter_configs(self._client, resource, {_FLUSH: "1"})

@@ -72,8 +72,9 @@ class Writer:
 
         False means that they conflicted with a write of another registry.
 
-        `position` is how far the topic had been read when the changes were computed. `seen` collects the records that
-        the reader thread applies meanwhile.
+        `position` is how far the topic had been read when the changes were computed. While this method runs, the reader
+        thread appends each record that it reads from the topic to `seen`. The method finds the writes of other
+        registries there.
         """
         for batch in _batches(changes):
             offset = self._topic.append(batch, position.sequence)
@@ -103,8 +104,8 @@ class Writer:
         those records, as a map from key to value. The other registry wins a conflict: if our batch has overwritten one
         of its records, this method writes that record again.
 
-        Returns True if our batch stands. Returns False if it overwrote such a record, or if one of our records was
-        rejected when it was read back.
+        Returns True if there was no conflict. Returns False if our batch has overwritten one of the other registry's
+        records, or if this registry rejected one of our records as invalid when reading it back.
         """
         covered = [
             TopicRecord(key, between[key]) for key, value in batch if between.get(key, value) != value and key != _NOOP

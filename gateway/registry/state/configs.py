@@ -21,9 +21,9 @@ IMPORT: Final = "IMPORT"
 FORWARD: Final = "FORWARD"
 MODES: Final = (READWRITE, "READONLY", READONLY_OVERRIDE, IMPORT, FORWARD)
 _ALWAYS_SET: Final = ("", ABOVE_CONTEXTS)
-"""The names of the default schema context and of the global level above all contexts.
+"""The two scopes that always have settings and a mode: the default schema context, and the level above all contexts.
 
-Both always have settings and a mode. They use the registry's defaults until someone sets other values.
+Until someone changes their settings or mode, the registry's defaults are reported for them.
 """
 
 
@@ -95,11 +95,11 @@ def set_mode(state: State, scope: str, text: str, is_forced: bool) -> Outcome[st
 
 
 def _clear_records(state: State, scope: str) -> list[TopicRecord]:
-    """Returns tombstones for the soft-deleted versions of a subject or context.
+    """Returns the tombstones that empty a subject or context when it is switched to the mode IMPORT.
 
-    They clear the subject or context before schemas are imported into it.
-
-    A CLEAR_SUBJECT record is not used, because Karapace would ignore it.
+    The tombstones permanently delete the versions that were soft-deleted before. Raises ApiError if a version is not
+    deleted, or is still referenced. Confluent's record type CLEAR_SUBJECT is not used, because Karapace would ignore
+    it.
     """
     versions = state.versions_in(scope)
     if not all(each.deleted for each in versions):

@@ -48,14 +48,16 @@ REFERRED_CHARACTERS_MAX: Final = 2 * MAX_SCHEMA_CHARACTERS
 class Fingerprints(NamedTuple):
     """Several hashes of one stored schema, one for each form in which a client may send that schema.
 
-    A lookup compares these hashes with the hash of the schema in the request.
+    To find out whether a client's schema is already stored, the registry hashes the client's schema and compares the
+    result with these hashes.
     """
 
     plain: bytes = b""
     normalized: bytes = b""
     """The hash of the schema's normalized text.
 
-    It is set for Avro schemas, and for schemas that Karapace may have written, because Karapace sorts JSON keys.
+    It is set for Avro schemas, and for any schema that Karapace may have written. Karapace sorts JSON keys before it
+    stores a schema, so the stored text can differ from the client's text until both are normalized.
     """
     resolved: bytes = b""
     """The hash of an Avro schema with its references inlined, which is the form that Java's serializer sends."""
@@ -163,9 +165,10 @@ class Parser:
 
         Returns the first conflict, or None. Raises ApiError.
 
-        `schema` is the parsed form of `new`. This works like `levels.check`, but caches its results. A registration is
-        checked twice: in a dry run, and then on the writer thread, for which all other changes wait. The cache makes
-        the second check quick.
+        `schema` is the parsed form of `new`. This works like `levels.check`, but caches its results.
+
+        The cache helps because a registration is checked twice: first in a dry run, and then on the single writer
+        thread. The second check must be quick, because it delays all other changes to the registry.
         """
         if level is Level.NONE:
             return None
@@ -199,8 +202,9 @@ class Parser:
     def forget(self, version: Version) -> None:
         """Clears the caches after `version` was removed from the registry.
 
-        Schemas reference each other by subject and version number, and a different schema may later be stored under
-        those of `version`. A cached schema that references `version` would then still contain the removed schema.
+        A schema references another one by subject and version number. Suppose that version 3 of `address` is removed,
+        and a different schema is later stored as version 3. A cached schema that references version 3 would still
+        contain the removed schema.
         """
         self._prints.pop((context_of(version.subject), version.id), None)
         self._kept, self._comparisons = Cache(KEPT_CHARACTERS_MAX), Cache(COMPARISONS_MAX)

@@ -124,7 +124,8 @@ def check_compatibility(
 def _conflict_of(state: State, draft: Draft, new: Version, earlier: Iterable[Version]) -> Conflict | None:
     """Returns the first incompatibility between `new` and one of the `earlier` versions, or None.
 
-    Only versions in the same group as `new` are compared, as defined by the `compatibilityGroup` setting.
+    The setting `compatibilityGroup` may name a metadata property. An earlier version is then compared only if it has
+    the same value for that property as `new`.
     """
     group = draft.config.compatibility_group
     if group:

@@ -1,9 +1,11 @@
 """The registry's state, built from the records of `_schemas`, with the indexes that the API calls need.
 
-A schema id always belongs to the first schema that was stored with it. If a later record has the same id and another
-schema, the state rejects that record, as Confluent's registry does. The rejected record is still in the topic, though.
-If an accepted record has the same key, log compaction would drop it and keep the rejected one. To prevent that,
-`repairs` returns records that overwrite the rejected ones.
+A schema id always belongs to the first schema that was stored with it. If a later record has the same id but a
+different schema, the state rejects that record, as Confluent's registry does.
+
+The rejected record is still in the topic. Log compaction keeps only the latest record of each key, so it could keep the
+rejected record and drop an earlier, valid one. To prevent that, `repairs` returns records that overwrite the rejected
+ones.
 
 Schemas are not parsed while the topic is read, unless two records have the same id and different schema texts.
 """

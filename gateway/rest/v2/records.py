@@ -1,7 +1,7 @@
 """Serves a consumer's request for records.
 
-The consumer's positions advance only if the HTTP client is still connected when the response is ready. Otherwise the
-client would miss the records of the response that it never received.
+The consumer's positions advance only if the HTTP client is still connected when the response is ready. If the client
+has disconnected, its next request gets the same records again, so that none are skipped.
 """
 
 from __future__ import annotations
