@@ -59,9 +59,10 @@ from storage.log_setup import remote_end_offset
 
 _LOG: Final = TopicPartition(DIRECTORY_NAME.rpartition("-")[0], 0)
 _PRODUCER_IDS_SKIPPED: Final = 1_000_000
-"""How many producer ids to skip when a metadata log is rebuilt.
+"""How many producer ids to skip when a damaged metadata log is rebuilt.
 
-The lost records may have allocated ids, but never this many. So no id is assigned twice.
+The log's lost records may have allocated producer ids that are now in use. They cannot have allocated this many, so
+skipping this many ensures that no id is assigned twice.
 """
 _KEEP_ALL: Final = {"retention.ms": "-1", "retention.bytes": "-1"}
 _SETTINGS: Final[Mapping[str, Mapping[str, str]]] = {
@@ -244,9 +245,9 @@ class _Planner:
     def _needless(self) -> list[str] | None:
         """Returns the files whose deletion repairs the metadata log, or None if deleting files would lose metadata.
 
-        Damaged files can be deleted if a valid snapshot already has their content. The result lists the damaged
-        snapshots. If a segment is damaged, the log must start after that segment. So the result also lists that
-        segment, all earlier segments, and the snapshots from before the new start.
+        The result has the damaged snapshots. A damaged segment can be deleted too, if a valid snapshot covers all its
+        records. The log then starts at the next segment, so the result also has all earlier segments, and all snapshots
+        from before that new start.
         """
         metadata = self._metadata
         if metadata.is_beginning_lost or metadata.left_out or metadata.lacks_committed_end:
@@ -378,10 +379,10 @@ class _Planner:
         return delta.apply(MetadataProvenance()), restored
 
     def _may_have_lost_settings(self) -> bool:
-        """Whether the lost metadata may have included settings that keep records from being deleted.
+        """Whether the damaged metadata log may have lost topic settings that keep records from being deleted.
 
-        For example, an existing topic may have lost its retention settings, and a tiered topic may have lost all its
-        metadata.
+        Any topic that is still in the metadata may have lost its retention settings. And if the cluster uses tiered
+        storage, a tiered topic may have vanished from the metadata together with its settings.
         """
         return bool(self._metadata.image.topics.by_id) or self._has_tiering()
 
@@ -391,8 +392,9 @@ class _Planner:
     def _tiered_topics(self) -> set[str]:
         """Returns the topics that use tiered storage.
 
-        The topics' settings may be lost, so this method judges by the logs. If a log's oldest records are only in
-        tiered storage, its log start offset and its leader epoch checkpoint both begin before its first local segment.
+        The topics' settings may be lost, so this method looks at the logs' files instead. A log counts as tiered if its
+        log start offset and its leader epoch checkpoint both begin before its first local segment. That shows that its
+        oldest records are in tiered storage.
         """
         topics = set()
         has_tiering = self._has_tiering()

@@ -117,7 +117,8 @@ It is far above Kafka's API keys, to avoid collisions.
 PRIVATE_CLIENT_ID: Final = "__barnabas_private"
 """The client id that a client uses to call Barnabas's private API.
 
-A broker always lists that API in its ApiVersions response to this id, unless it runs release 0.5 or Apache Kafka.
+A broker lists that API in its ApiVersions response to every client with this id. Brokers of release 0.5 and of Apache
+Kafka do not.
 """
 SERIES_CLIENT_ID: Final = "barnabas-series"
 """The client id that a client uses to read a broker's time series.
@@ -134,9 +135,9 @@ NODE_SOFTWARE: Final = "barnabas-node"
 Controllers advertise Barnabas's private API only to clients with this software name.
 """
 BACKUP_CLIENT_ID: Final = "__barnabas_backup"
-"""The client id that a client uses for backup calls.
+"""The client id that a client uses for backup calls, which are part of Barnabas's private API.
 
-For this id, a broker with a configured backup lists Barnabas's private API in its ApiVersions response.
+If a broker has a backup configured, it lists that API in its ApiVersions response to a client with this id.
 """
 
 PRODUCE_LOWEST_ADVERTISED_VERSION: Final = 0

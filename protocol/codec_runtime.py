@@ -71,8 +71,10 @@ STRING_ERRORS: Final = "barnabas.java"
 def replace_as_java(error: UnicodeError) -> tuple[str, int]:
     """A codec error handler that replaces invalid UTF-8 with U+FFFD exactly as Java does.
 
-    Java replaces an encoded surrogate with one U+FFFD, while Python uses one per byte. Raises DecodeError if the
-    replacements could make the string too long to send back in a response.
+    Java replaces an encoded surrogate with one U+FFFD, while Python uses one per byte.
+
+    U+FFFD takes three bytes, so replacing can make a string up to three times as long. Raises DecodeError if the string
+    might then be too long to send back in a response.
     """
     assert isinstance(error, UnicodeDecodeError)
     data, start = error.object, error.start

@@ -145,9 +145,10 @@ class DecoderSource(Source):
                 self.line(f"pos = {end}")
 
     def value(self, cls: type[Message], resolved: ResolvedField) -> str:
-        """Emits code that reads one field, and returns the name of the variable that holds it.
+        """Emits code that reads one field, and returns the name of the variable that holds the field's value.
 
-        The code for a fixed-size field is deferred until the next `flush`.
+        For a fixed-size field, no code is emitted yet. The next `flush` emits one call that reads all such fields
+        together.
         """
         path, field, element = path_of(cls, resolved), resolved.field, resolved.element
         nullable = field.is_nullable(self.version)

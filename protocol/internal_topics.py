@@ -69,8 +69,10 @@ INTERNAL_TOPICS: Final = {
 COORDINATOR_TOPICS: Final = frozenset({GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC, SHARE_STATE_TOPIC})
 """The topics that Kafka's protocol marks as internal. Topic lists omit them, and clients cannot write to them."""
 FIXED_SIZE_TOPICS: Final = COORDINATOR_TOPICS | {REMOTE_LOG_METADATA_TOPIC}
-"""The internal topics whose partition count must never change, because a record's partition is a hash modulo that
-count. Apache Kafka does not prevent such a change.
+"""The internal topics whose partition count must never change.
+
+A record's partition is a hash modulo the partition count, so with another count, existing records would be looked for
+in the wrong partition. Apache Kafka does not prevent such a change.
 """
 
 

@@ -15,10 +15,10 @@ T = TypeVar("T")
 
 
 def hash_order(items: Iterable[T], name: Callable[[T], str | int], capacity: int = 16) -> list[T]:
-    """Returns the items in a HashMap's iteration order.
+    """Returns the items in the order in which a Java HashMap would iterate over them.
 
-    `items` must be in insertion order. `name` returns an item's key as a string, or, if the key is not a string, the
-    key's Java hash code. `capacity` is the map's initial capacity.
+    `items` must be in insertion order, and `capacity` is the map's initial capacity. `name` is a function that returns
+    an item's key in the map. If that key is not a string, the function must return the key's Java hash code instead.
     """
     entries = list(items)
     size = 1

@@ -93,11 +93,13 @@ def coordinator_value(*, key: int, versions: str, flexible: str) -> MessageSpec:
 
 
 class Message(msgspec.Struct, kw_only=True, gc=False):
-    """Base of every message and of every struct inside one.
+    """The base class of every message and of every struct inside a message.
 
-    Build messages by keyword; only codecs and fast paths pass fields by position. Python's cyclic garbage collector
-    does not track messages (`gc=False`), because they contain no reference cycles. `unknown_tagged_fields` keeps a
-    newer peer's fields, which are written back when the message is encoded.
+    Build messages with keyword arguments; only codecs and fast paths pass fields by position. Messages contain no
+    reference cycles, so Python's garbage collector does not track them (`gc=False`).
+
+    A newer peer may send tagged fields that this software does not know. Decoding stores them in
+    `unknown_tagged_fields`, and encoding writes them out again.
     """
 
     SPEC: ClassVar[MessageSpec]

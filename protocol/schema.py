@@ -294,9 +294,9 @@ def encode_in_steps(message: Message, version: int, parts: list[Buffer]) -> Iter
 
 
 def decode_in_steps(cls: type[M], version: int, data: Buffer, position: int = 0) -> Generator[None, None, M]:
-    """Decodes the message at `position`, as a generator that yields after each list element of a large message.
+    """Decodes the message at `position` in short steps, so that the caller can let the event loop run in between.
 
-    The generator's return value is the message.
+    This is a generator, and its return value is the message. For a large message, it yields after each array element.
     """
     message: M
     data = memoryview(data) if decoder_of(cls, version).wants_view else bytes(data)

@@ -7,9 +7,10 @@ list entry has the form PARTITION:BROKER.
 `barnabas cluster reassign` adds the entry `MARK`, which names no real broker, to the lists that it sets. When the
 reassignment ends, the controller removes the marked lists, and the rates of the brokers in those lists.
 
-A user may have set a broker's rates already, and those rates must stay. The command then marks the list with a
-`KEEPS_RATES` entry for that broker, instead of with `MARK`. It cannot use both, because an older controller knows only
-`MARK`, and would remove the user's rates. Without `MARK`, an older controller leaves the cleanup to the command.
+If a user had set a broker's rates before the reassignment, those rates must stay. The command then adds a `KEEPS_RATES`
+entry for that broker, and leaves `MARK` out. The reason is that an older controller does not know `KEEPS_RATES`: if it
+saw `MARK`, it would remove the user's rates. Without `MARK`, an older controller removes nothing, and the command
+cleans up instead.
 """
 
 from __future__ import annotations
@@ -25,10 +26,9 @@ FOLLOWER_REPLICAS: Final = "follower.replication.throttled.replicas"
 REPLICAS: Final = (LEADER_REPLICAS, FOLLOWER_REPLICAS)
 MARK: Final = "0:2147483647"
 KEEPS_RATES: Final = "2147483647:"
-"""The prefix of a special entry in a topic's list of throttled replicas. The entry says that a broker's throttle rates
-were set by a user and must be kept.
+"""The prefix of a special entry in a topic's list of throttled replicas. A broker id follows the prefix.
 
-The broker's id follows.
+The entry says that a user has set that broker's throttle rates, so the rates must be kept when the reassignment ends.
 """
 DIRECTORY_RATE: Final = "replica.alter.log.dirs.io.max.bytes.per.second"
 

@@ -44,10 +44,10 @@ def check_leader_request(quorum: Quorum, epoch: int) -> ErrorCode:
 
 
 def is_intended_here(quorum: Quorum, key: ReplicaKey) -> bool:
-    """Whether a request that is addressed to `key` is meant for this node.
+    """Whether a Raft request is meant for this node. `key` is the receiver that the request names.
 
-    The node id must match, and so must the directory id, if `key` includes a directory id. A negative node id matches
-    every node.
+    The node id in `key` must be this node's, or negative, which stands for any node. If `key` has this node's id and
+    also a directory id, the directory id must be this node's too.
     """
     return key.id < 0 or (key.id == quorum.config.node_id and key.matches(quorum.config.replica_key))
 

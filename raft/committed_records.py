@@ -78,10 +78,14 @@ def format_command(config: QuorumConfig, kept_id: int | None) -> str:
 
 
 def check_added_voters(config: QuorumConfig, membership: Membership, election: ElectionState | None) -> None:
-    """Raises QuorumInvariantError if the voters added to controller.quorum.voters since the last run form a majority.
+    """Raises QuorumInvariantError if so many voters were added to controller.quorum.voters since the last run that the
+    new voters alone are a majority.
 
     For example, going from one voter to three is rejected. The two new voters could elect a leader that lacks the
-    existing metadata. Call this only if the node's metadata log has records, or had records before it was damaged.
+    existing metadata.
+
+    Call this only if there is metadata to protect: the node's metadata log has records, or had records before it was
+    damaged.
     """
     if membership.kraft_version == 0:
         former = [] if election is None else list(election.voter_ids)

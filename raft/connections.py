@@ -73,9 +73,9 @@ class RequestManager:
             self._bootstrap_servers = [*(each for each in self._bootstrap_servers if each.id != server.id), server]
 
     def set_voters(self, voters: Sequence[Node]) -> None:
-        """Sets the voters to contact in addition to the bootstrap servers.
+        """Sets the voters that this node asks for the leader, in addition to the configured bootstrap servers.
 
-        This lets the node find the leader even after all its bootstrap servers have been retired.
+        The node can then still find the leader after all its bootstrap servers have been removed from the cluster.
         """
         self._voters = voters
 
@@ -157,7 +157,8 @@ class RequestManager:
     def bootstrap_server_at(self, now_ms: float) -> float:
         """Returns the time at which the next request may be sent to a bootstrap server.
 
-        If a request is in flight, a server may be ready sooner, once the response arrives.
+        No such request is sent while a request to any peer is in flight. In that case, the result is the earliest time
+        at which a request in flight times out. A response may end the wait sooner.
         """
         servers = self._list_servers()
         if not servers:

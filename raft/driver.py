@@ -253,10 +253,11 @@ class RaftDriver:
         self._step(NewClusterAllowed())
 
     async def close(self, timeout_ms: float | None = None, nobody_left: asyncio.Future[None] | None = None) -> None:
-        """Hands over leadership if possible, syncs the log, and stops the driver.
+        """Hands over leadership if possible, syncs the log, and stops the driver. After a fatal error, the handover and
+        the sync are skipped.
 
-        After a fatal error, the handover and the sync are skipped. If no other voter is left to take over, the caller
-        can complete the future `nobody_left`. That ends the wait for a new leader early.
+        A leader waits up to `timeout_ms` for another voter to take over. If the caller learns that no other voter is
+        running, it can end that wait early by completing the future `nobody_left`.
         """
         if self._is_closed:
             return
@@ -339,8 +340,8 @@ class RaftDriver:
         """The leader's id, or None if there is no leader or the leader has been silent for longer than the fetch
         timeout.
 
-        Unlike this property, `leader_and_epoch` may name a dead leader. That happens when this voter fails to win an
-        election, and goes back to following its last known leader.
+        Use this instead of `leader_and_epoch` to find a leader that is alive. If the leader dies and this voter cannot
+        win an election, the voter goes back to following the dead leader. `leader_and_epoch` then names that leader.
         """
         leader_id = self.leader_and_epoch.leader_id
         is_silent = self.leader_silence_s * 1000 > self.config.fetch_timeout_ms
@@ -791,12 +792,12 @@ class RaftDriver:
         return self._started.synced_offset
 
     def _store_committed_offset(self) -> None:
-        """Stores the committed offset on disk, so that this node refuses to truncate the log below that offset after a
-        restart.
+        """Stores the committed offset on disk. After a restart, this node refuses to truncate the log below that
+        offset.
 
-        The only voter of a quorum leaves out the NoOpRecords at the end of its log. An idle controller keeps writing
-        these records, so a copy of its directory can easily lack the newest ones. They change no metadata, so a node
-        that starts from such a copy should not report them as lost.
+        In a quorum of one, the stored offset does not include the NoOpRecords at the end of the log. An idle controller
+        keeps writing NoOpRecords, so a copy of its directory can easily lack the newest ones. If the stored offset
+        included them, a node that starts from the copy would report lost records, although no metadata is missing.
         """
         quorum = self._started
         if not quorum.installing:

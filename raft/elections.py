@@ -120,8 +120,9 @@ def _vote(quorum: Quorum, partition: VoteRequest.PartitionData) -> bool:
 
 
 def is_up_to_date(theirs: OffsetAndEpoch, ours: OffsetAndEpoch) -> bool:
-    """Whether a log that ends at `theirs` is at least as up to date as a log that ends at `ours`, by Raft's voting
-    rule.
+    """Whether a candidate's log is at least as up to date as this node's log, as Raft requires for a vote.
+
+    `theirs` and `ours` are the ends of the two logs. The epochs are compared first, and then the offsets.
     """
     return (theirs.epoch, theirs.offset) >= (ours.epoch, ours.offset)
 

@@ -59,7 +59,7 @@ class QuorumConfig(msgspec.Struct, frozen=True):
     retry_backoff_ms: int = 20
     auto_join: bool = False
     lost_end: OffsetAndEpoch | None = None
-    """The offset and epoch at which this node's metadata log ended before it lost records through corruption.
+    """Where this node's metadata log used to end, if the log has since lost records through corruption.
 
     None if the log has lost no records. UNKNOWN_END if it has lost records, but its former end is unknown.
     """
@@ -144,10 +144,10 @@ class SnapshotCreated(msgspec.Struct, frozen=True):
 
 
 class IdleEndReleased(msgspec.Struct, frozen=True):
-    """Event: the records from `offset` on may be truncated, although they were committed.
+    """Event: this node may truncate its log to `offset`, although the records from there on were committed.
 
-    The driver sends this in reply to a `ReleaseIdleEnd` effect. The driver has checked that the records change no
-    metadata, and has lowered the committed offset on disk accordingly.
+    The state machine has asked for this permission with a `ReleaseIdleEnd` effect. The driver has then checked that the
+    records change no metadata, and has lowered the committed offset that is stored on disk.
     """
 
     offset: int
@@ -259,9 +259,9 @@ class SyncLog(msgspec.Struct, frozen=True):
 class ReleaseIdleEnd(msgspec.Struct, frozen=True):
     """Effect: check whether this node may truncate its log to `offset`, although that drops committed records.
 
-    The leader lacks the records from `offset` on, but this node had stored some of them as committed before its last
-    restart. If the records change no metadata, as with NoOpRecords, an `IdleEndReleased` event follows. Otherwise this
-    node stops.
+    Before its last restart, this node noted on disk that some records from `offset` on were committed. The current
+    leader does not have these records. If they change no metadata, as with NoOpRecords, the driver allows the
+    truncation with an `IdleEndReleased` event. Otherwise this node stops.
     """
 
     offset: int

@@ -28,10 +28,10 @@ TRACKED_DIRECTORIES_MAX = 1000
 
 @dataclass(slots=True)
 class ReplicaProgress:
-    """The leader's record of how far one replica has fetched.
+    """The leader's information about how far one replica has fetched.
 
-    `end_offset` is None until the replica has fetched in this epoch. DescribeQuorum shows the timestamps of the
-    replica's last fetch, and of the last time that it was caught up.
+    `end_offset` is None until the replica has fetched in this epoch. The two timestamps are for DescribeQuorum. They
+    say when the replica last fetched, and when it was last caught up.
     """
 
     key: ReplicaKey

@@ -220,10 +220,12 @@ class ListenerContext:
             self._listener.on_leader_change(leader.leader_id, leader.epoch)
 
     async def _load_snapshot(self) -> bool:
-        """Gives the listener a new starting point if it is new, or if its next offset has been deleted from the log.
+        """Moves the listener to a position from which it can read the log, if necessary. Returns whether that was
+        necessary.
 
-        The listener gets the latest snapshot. If there is no snapshot, the listener starts at offset 0. Returns False
-        if the listener needed no new starting point.
+        It is necessary if the listener is new, or if the next record that the listener needs has been deleted. The
+        listener gets the latest snapshot, and continues after it. If there is no snapshot, the listener starts at
+        offset 0.
         """
         if self.next_offset >= max(0, self._source.log_start_offset):
             return False

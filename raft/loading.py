@@ -41,8 +41,8 @@ def load_membership(log: ReplicatedLog, outline: LogOutline, static_voters: Vote
 def load_first_checksums(log: ReplicatedLog, outline: LogOutline) -> None:
     """Reads the CRC of each recent epoch's first batch into `outline.first_checksums`.
 
-    An epoch whose first batch is deleted or damaged gets no checksum, and so is not compared with the same epoch in
-    other members' logs.
+    Members compare these CRCs to detect logs that have different records in the same epoch. If an epoch's first batch
+    is deleted or damaged, the epoch gets no entry, and is not compared.
     """
     for epoch, start_offset in outline.epochs[-FIRST_CHECKSUMS_MAX:]:
         with suppress(ApiError, DecodeError):

@@ -33,9 +33,11 @@ class ValidationKind(Enum):
 class Validation(NamedTuple):
     """The result of comparing the end of a follower's log with the leader's log.
 
-    The follower's log is valid, or has diverged, or must be replaced by a snapshot.
+    `kind` is one of three outcomes:
 
-    `at` is the point of divergence, or the id of the snapshot.
+    - The follower's log matches the leader's.
+    - The follower's log has diverged, and `at` is the point of divergence.
+    - The follower must fetch a snapshot, and `at` is the snapshot's id.
     """
 
     kind: ValidationKind
@@ -151,10 +153,11 @@ class LogOutline:
         return Validation(ValidationKind.VALID, OffsetAndEpoch(offset, epoch))
 
     def truncation_offset(self, divergence: OffsetAndEpoch) -> int:
-        """Returns the offset to which this follower must truncate its log.
+        """Returns the offset to which this follower must truncate its log, after the leader has reported that their
+        logs diverge.
 
-        `divergence` is the diverging epoch and its end offset, from the leader's fetch response. The result may be
-        lower than that offset, because the epoch may end earlier in this follower's log.
+        `divergence` comes from the leader's fetch response. It has an epoch, and the offset at which that epoch ends in
+        the leader's log. If the epoch ends earlier in this follower's log, the result is that earlier offset.
         """
         if divergence.epoch == 0:
             return min(divergence.offset, self.end_offset)
@@ -174,10 +177,10 @@ class LogOutline:
         self.forget_snapshots_before(snapshot_id)
 
     def add_snapshot(self, snapshot_id: OffsetAndEpoch) -> None:
-        """Adds a snapshot to the outline.
+        """Adds a snapshot's id to this summary of the log.
 
-        The snapshot is ignored if the log start offset has moved past the snapshot's end while the file was being
-        written.
+        A snapshot that ends before the log start offset is ignored. That happens if the log's start was deleted while
+        the snapshot was being written.
         """
         if snapshot_id not in self.snapshots and snapshot_id.offset >= self.start_offset:
             insort(self.snapshots, snapshot_id)
@@ -201,8 +204,8 @@ class LogOutline:
 class LogRange(Protocol):
     """A range of the log's bytes that starts at a batch boundary, and may end within a batch.
 
-    `read_nowait` returns None if it would block on the disk. `read` may block, and may run in another thread. `read`
-    raises ApiError if the log is damaged.
+    There are two ways to get the bytes. `read_nowait` never blocks, and returns None if it would have to wait for the
+    disk. `read` may block, and so may be called in another thread. `read` raises ApiError if the log is damaged.
     """
 
     @property
@@ -250,9 +253,11 @@ class NoSpaceError(Exception):
 class ReplicatedLog(Protocol):
     """The metadata log on disk, as the Raft driver uses it.
 
-    The driver is the only owner. Other threads may use only what the methods return: functions to run later, ranges of
-    the log, and snapshot files. A write that fails raises StorageError, and the log is not used again after that.
-    Appends may also raise NoSpaceError, which can be retried.
+    Only the driver calls these methods. Some of them return a function to run later, a range of the log or a snapshot
+    file, and only these results may be used in other threads.
+
+    A write that fails raises StorageError, and the log must not be used after that. An append may also raise
+    NoSpaceError, and can then be retried.
     """
 
     def outline(self) -> LogOutline:
@@ -330,9 +335,9 @@ class ReplicatedLog(Protocol):
     def release_idle_end(self, offset: int) -> bool:
         """Prepares to truncate committed records from `offset` on, and returns whether that is allowed.
 
-        The truncation is allowed only if all these records are readable and change no metadata, as with NoOpRecords.
-        The committed offset on disk and the snapshots are then adjusted to exclude the records. This waits for the
-        disk.
+        The truncation is allowed only if all these records are readable and change no metadata, as with NoOpRecords. In
+        that case, this method updates the stored committed offset and the snapshots, so that neither includes these
+        records any more. This method blocks on the disk.
         """
         ...
 

@@ -441,7 +441,8 @@ def _find_replacement(quorum: Quorum) -> VoterNode | None:
 def check_not_replaced(quorum: Quorum) -> None:
     """Raises ReplacedNodeError if another voter has taken over this node's id.
 
-    Call this only when the log is up to date, because a later record may make this node a voter again.
+    Call this only when this node has caught up with the leader's log. Before that, the log may show an old replacement
+    that a later record reverses.
     """
     replacement = _find_replacement(quorum)
     if replacement is not None:
@@ -491,10 +492,11 @@ def on_remove_voter_response(quorum: Quorum, response: RemoveRaftVoterResponse) 
 
 
 def _on_join_response(code: int, expected: tuple[ErrorCode, ...]) -> bool:
-    """Handles the leader's response to this node's automatic request to become a voter.
+    """Handles the error `code` of the leader's response to this node's automatic request to join the voters.
 
-    `expected` lists the errors that are normal, such as a busy leader. After such an error, this node simply asks again
-    later. For any other error, the result is False, which tells the caller to back off.
+    Returns True on success, and also for the normal errors in `expected`, such as a busy leader. After a normal error,
+    this node simply asks again later. Any other error is logged, and the result is False, which tells the caller to
+    back off.
     """
     error = error_code(code)
     if error == ErrorCode.NONE or error in expected:

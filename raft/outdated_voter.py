@@ -49,9 +49,11 @@ def add_committed_voters(quorum: Quorum, request: Message) -> None:
 
 
 def check_committed_voters(quorum: Quorum, request: Message) -> None:
-    """Raises OutdatedVoterError if a request shows that the quorum has grown without this node's knowledge.
+    """Raises OutdatedVoterError if this node believes that it is the only voter, but a request shows that other voters
+    have been added since.
 
-    The request must be from this cluster, and this node's own log must list this node as the only voter.
+    The caller must have checked that the request is from this cluster, and that this node is the only voter according
+    to its own log.
     """
     if not quorum.is_leader:
         return  # A follower that copies the log from its start passes through the first voter set.

@@ -211,8 +211,8 @@ class Quorum:
     def must_sync_before_fetch(self) -> bool:
         """Whether this node must sync its log before each fetch.
 
-        The sync is required if the leader may count this node as a voter, because the leader takes a voter's fetch
-        offset as proof that the earlier records are durable.
+        The leader takes a voter's fetch offset as proof that all earlier records are durable. So the sync is required
+        on every node that is a voter or can become one.
         """
         return self.config.can_become_voter or self.is_voter
 
@@ -369,10 +369,11 @@ class Quorum:
             self.emit(PersistElection(election, version))
 
     def _drop_superseded_persist(self) -> None:
-        """Drops the last queued PersistElection effect, because a newer PersistElection is about to replace it.
+        """Removes a queued PersistElection effect (a write of the quorum-state file), just before a newer one is
+        queued.
 
-        This saves disk writes. For example, a sole voter goes from candidate to leader in one step, and writes the
-        quorum-state file only once. Nothing is dropped if other I/O is already queued behind the old effect.
+        This saves disk writes. For example, a sole voter goes from candidate to leader in one step, and writes the file
+        only once. The old write stays in the queue if other I/O is queued after it, because that I/O may depend on it.
         """
         for index in range(len(self._effects) - 1, -1, -1):
             effect = self._effects[index]
@@ -510,9 +511,9 @@ class Quorum:
         """Returns when this node should start an election, after the leader's process has died.
 
         All voters notice the death at the same moment. If they all started an election at once, they could split the
-        vote, which costs a whole election timeout. So they start one after another, in the order of their ids. Each
-        voter gets enough time to win before the next one starts. That time is still short, because it is wasted if the
-        voter is down.
+        vote, which costs a whole election timeout. So they start one after another, in the order of their ids. The gap
+        between two voters is long enough for the first one to win. It is kept short, because the second voter waits in
+        vain if the first one is down.
         """
         own_id = self.config.node_id
         turn = sum(voter_id < own_id for voter_id in self.membership.voters.ids if voter_id != leader_id)
@@ -521,8 +522,10 @@ class Quorum:
         return self.now.ms + wait_ms + self._random.randrange(0, max(1, timeout_ms // 20))
 
     def maybe_transition(self, leader_id: int | None, epoch: int, endpoints: Endpoints) -> bool:
-        """Adopts a newer epoch, or a newly discovered leader. Returns False, and changes nothing, if `leader_id`
-        contradicts the leader that this node knows for the epoch.
+        """Changes this node's state if a peer reports a newer epoch, or a leader that this node did not know yet.
+
+        Returns False, and changes nothing, if `leader_id` contradicts the leader that this node already knows for
+        `epoch`. Otherwise returns True.
         """
         if epoch < self.epoch:
             return True
@@ -578,9 +581,10 @@ class Quorum:
         self.connections.reset_all()
 
     def transition_to_follower(self, epoch: int, leader_id: int, endpoints: Endpoints) -> None:
-        """Becomes a follower of the leader at `endpoints`.
+        """Makes this node a follower of the leader at `endpoints`.
 
-        Within one epoch, this method is called again only when more of the leader's endpoints become known.
+        This method may also be called on a node that already follows this leader in this epoch, but only if the node
+        has learned more of the leader's endpoints.
         """
         old = self.state
         assert leader_id != self.config.node_id and len(endpoints) > 0, (leader_id, endpoints)

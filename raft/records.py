@@ -221,11 +221,17 @@ def data_records(batch: RecordBatch) -> Iterator[tuple[Message, int]]:
 
 
 def valid_prefix(records: Any, next_offset: int, epoch: int, last_epoch: int) -> list[RecordBatch]:
-    """Returns the fetched batches that can be appended to this node's log, up to the first invalid batch.
+    """Returns the fetched batches that can be appended to this node's log: all batches before the first invalid one.
 
-    A valid batch is complete, has a correct CRC, and continues the offsets from `next_offset`. Its epoch must be at
-    least `last_epoch`, the last epoch in the local log, and at most `epoch`, the leader's epoch. The remaining batches
-    are fetched again later.
+    A batch is valid if:
+
+    - it is complete, and has a correct CRC;
+    - it starts where the previous batch ends, or at `next_offset` if it is the first batch;
+    - its epoch is at least the previous batch's epoch, or at least `last_epoch` (the local log's last epoch) if it is
+      the first batch;
+    - its epoch is at most `epoch`, the leader's epoch.
+
+    The batches that are left out are fetched again later.
     """
     batches: list[RecordBatch] = []
     try:

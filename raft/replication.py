@@ -50,10 +50,11 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 FRESH_MS = 5_000
-"""How long after a follower was last caught up the records that it fetches still count as newly written.
+"""The longest time between two fetch responses for which a caught-up follower assumes that the records in the second
+response are newly written.
 
-The timestamp of a newly written record is close to the current time on the leader. The follower compares it with its
-own clock to detect clock skew.
+The timestamp of a newly written record is close to the current time on the leader. The follower compares that timestamp
+with its own clock to detect clock skew.
 """
 
 
@@ -267,8 +268,8 @@ def fetch_from_bootstrap(quorum: Quorum) -> float:
 def _send_fetch(quorum: Quorum, node: Node) -> float:
     """Sends a Fetch request, and returns when to poll again.
 
-    On a node that can be a voter, nothing is sent until the log is synced, because the leader treats the fetch offset
-    as durable.
+    The leader assumes that a voter has synced all records below its fetch offset. So a node that is a voter, or can
+    become one, sends nothing until its log is synced.
     """
     if quorum.must_sync_before_fetch and quorum.synced_offset < quorum.outline.end_offset:
         return INFINITY
@@ -567,10 +568,11 @@ def _abandon(quorum: Quorum, follower: Follower) -> None:
 
 
 def _install(quorum: Quorum, follower: Follower, snapshot_id: OffsetAndEpoch) -> None:
-    """Replaces the log with the snapshot, once the snapshot has been fetched completely.
+    """Replaces the log with a snapshot that has been fetched completely from the leader.
 
-    For all later effects, the log is empty and starts at the snapshot's end. The voters are unknown until the
-    snapshot's control records have been read. Until then, this node neither fetches nor starts an election.
+    The state machine at once treats the log as empty and starting at the snapshot's end. The driver changes the files
+    later, and then reads the voters from the snapshot. Until the voters are known, this node neither fetches nor starts
+    an election.
     """
     follower.fetching_snapshot = None
     outline = quorum.outline

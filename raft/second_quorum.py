@@ -41,10 +41,12 @@ _RESPONSES: Final[dict[type[Message], Callable[..., Message]]] = {
 
 
 def add_known_voters(quorum: Quorum, request: Message) -> Message:
-    """Adds two tagged fields to an outgoing request: the voters that this node knows, and its committed voter set.
+    """Adds two tagged fields to an outgoing Raft request, so that the receiver can detect that it wrongly believes it
+    is the only voter.
 
-    Vote and BeginQuorumEpoch requests do not need the first field, because they already have the receiver's directory
-    id.
+    - The voters that this node knows, with their directory ids. This field is left out of Vote and BeginQuorumEpoch
+      requests, which already have the receiver's directory id.
+    - This node's committed voter set.
     """
     needs_tag = isinstance(request, EndQuorumEpochRequest | FetchRequest | UpdateRaftVoterRequest)
     if needs_tag and quorum.membership.is_reconfiguration_supported:

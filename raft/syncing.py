@@ -72,9 +72,10 @@ class LogSyncer:
                 handle.cancel()
 
     def request(self, synced_offset: int) -> None:
-        """Schedules a sync of the metadata log.
+        """Schedules a sync of the metadata log, which is durable up to `synced_offset` so far.
 
-        The sync starts immediately if a request is waiting for unsynced records, and otherwise within a few seconds.
+        The sync starts immediately if anyone is waiting for later records to become durable. Otherwise it starts within
+        a few seconds.
         """
         if self.awaited_offset > synced_offset:
             self._request_now()

@@ -51,9 +51,10 @@ class VoterDiscovery:
         self._membership = membership
         self._own_address = config.endpoints.address(config.listener_name)
         self._moves: dict[ReplicaKey, tuple[Node, Node]] = {}
-        """For each voter that has moved: (its address in the log, its new address).
+        """For each voter that has been found at a new address: (its old address from the metadata log, its new
+        address).
 
-        An entry is ignored once the voter's address in the log has changed.
+        An entry applies only as long as the metadata log still has that old address for the voter.
         """
         self._in_flight: set[Address] = set()
         self._next_probe_s = float("-inf")

@@ -241,10 +241,10 @@ class LogHistory(Generic[T]):
         del self._offsets[index:], self._values[index:]
 
     def truncate_old(self, start_offset: int) -> None:
-        """Drops the values that were set before `start_offset`, but keeps the latest of those values.
+        """Drops the values that were set before `start_offset`, except for the last of them.
 
-        That value still applies at `start_offset`, and becomes the current value again if the log is truncated that
-        far.
+        That value is the one in force at `start_offset`. It is needed again if all later values are removed by a
+        truncation of the log's end.
         """
         index = max(0, bisect_left(self._offsets, start_offset) - 1)
         del self._offsets[:index], self._values[:index]

@@ -268,11 +268,11 @@ class AclStore:
         *,
         default: bool,
     ) -> Set[str] | None:
-        """Returns those of the resource `names` for which the operation is denied. `default` says whether access is
-        allowed to a resource that has no ACLs.
+        """Returns the resource `names` on which the principal may not perform the operation. `default` says whether
+        access is allowed to a resource that has no ACLs.
 
-        Returns None if the principal has so many ACLs that this bulk check would save no time. The caller must then
-        check each name itself.
+        This method scans all of the principal's ACLs once. If there are so many ACLs that looking up each name would be
+        faster, the result is None. The caller must then check the names one by one.
         """
         kind = self._kinds.get(resource_type, _ResourceAcls())
         identities = dict.fromkeys((principal, EVERYONE))

@@ -89,8 +89,10 @@ class Authorizer:
     ) -> bool:
         """Whether the request's sender (`origin`) may perform the operation on the resource.
 
-        `references` is the number of times that the request names the resource, and only appears in the log. Pass
-        `log=False` if the request does not name the resource at all. A denial is then not logged.
+        `references` is the number of times that the request names the resource. It is used only in the log message.
+
+        With `log=False`, a denial is not logged. Use that for a resource that the client did not ask for by name, such
+        as a topic in a list of all topics.
         """
         question = origin.principal, origin.client_host, operation, resource, name
         if question in self._granted and not audit_logger.isEnabledFor(logging.DEBUG):
@@ -126,12 +128,15 @@ class Authorizer:
         names: Iterable[str],
         resource: ResourceType = ResourceType.TOPIC,
     ) -> bool:
-        """Whether the operation is allowed on all the named resources. This is the check for the broker's fast paths,
-        and it neither logs nor updates the metrics.
+        """Whether the operation is allowed on all the named resources. The broker's fast paths use this check, which
+        neither logs nor updates the metrics.
 
-        After True, a caller that serves the request must call `relied_on` to update the metrics. After False, the
-        caller leaves the request to the general path, which checks again and logs its decision. While debug logging is
-        on, allowed requests must be logged too, so the result is always False.
+        - If the result is True and the caller serves the request, the caller must update the metrics with `relied_on`.
+        - If the result is False, the caller leaves the request to the general path, which checks again and logs its
+          decision.
+
+        With debug logging, allowed requests must be logged too. So the result is then always False, and every request
+        takes the general path.
         """
         if audit_logger.isEnabledFor(logging.DEBUG):
             return False
@@ -256,10 +261,10 @@ class Authorizer:
     def _log_denials(
         self, origin: Origin, operation: Operation, resource: ResourceType, refused: Mapping[str, int]
     ) -> None:
-        """Logs many denials, a few per event loop iteration. If too many denials are already waiting to be logged, only
-        the number of the new denials is logged.
+        """Logs the denials of one request, a few in each iteration of the event loop.
 
-        `refused` maps each resource name to the number of times that the request names it.
+        `refused` maps each denied resource name to the number of times that the request names it. If too many denials
+        would be waiting to be logged, this request gets a single line with the number of its denials.
         """
         if self._unwritten + len(refused) > UNLOGGED_MAX:
             requested = f"{origin.principal} is Denied operation = {operation.name} from host = {origin.client_host}"

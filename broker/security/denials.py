@@ -50,8 +50,10 @@ _RESERVED: Final = {
     (ResourceType.GROUP, REGISTRY_GROUP_ID),
     *((ResourceType.TOPIC, each) for each in (*INTERNAL_TOPICS, REPLAYS_TOPIC)),
 }
-"""The internal resources for which authorization denials are ignored, because nobody should be advised to grant access
-to them. The schema registry reports its own denials.
+"""The cluster's internal topics and the schema registry's group. If a client is denied access to one of them, the
+denial is not reported as a problem, because such a report would advise the operator to grant the access.
+
+If the schema registry itself is denied access, the registry reports that.
 """
 
 
@@ -64,9 +66,9 @@ def is_relevant(api_key: int, operation: Operation, resource: ResourceType, name
 
 
 def is_optional(api_key: int, operation: Operation) -> bool:
-    """Whether most clients keep working after they are denied this operation in this API.
+    """Whether most clients keep working if a request of this API is denied this operation.
 
-    That is so for reading a topic's configuration and for auto-creating a topic, although some frameworks depend on
-    these operations.
+    Two operations are optional in this sense: reading a configuration, and auto-creating a topic in a Metadata request.
+    Some frameworks do depend on them.
     """
     return operation is Operation.DESCRIBE_CONFIGS or (api_key == apis.METADATA and operation is Operation.CREATE)

@@ -46,10 +46,14 @@ class _Rule(NamedTuple):
 class KerberosNames:
     """Maps Kerberos principals to user names, by `sasl.kerberos.principal.to.local.rules`.
 
-        DEFAULT                           alice@REALM and alice/host@REALM are alice, in this node's realm only
-        RULE:[1:$1@$0](.*@OTHER)s/@.*//L  by the number of parts: a format, a pattern and a replacement
+    The first matching rule applies. There are two kinds of rule:
 
-    The first matching rule applies. Counterpart: KerberosShortNamer, KerberosRule.
+    - `DEFAULT` maps alice@REALM and alice/host@REALM to alice, if REALM is this node's realm.
+    - A custom rule, such as `RULE:[1:$1@$0](.*@OTHER)s/@.*//L`. This one applies to principals with one part before the
+      realm, and formats them as `$1@$0` (name@realm). If that text matches `.*@OTHER`, the rule removes `@.*` from it,
+      and converts the rest to lower case (`L`).
+
+    Counterpart: KerberosShortNamer, KerberosRule.
     """
 
     def __init__(self, rules: Sequence[str], realm: str) -> None:

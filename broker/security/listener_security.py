@@ -81,10 +81,10 @@ class ListenerSecurity:
         return self._tls_state
 
     def check(self, tls_state: TlsState | None, *, is_between_brokers: bool) -> None:
-        """Raises CredentialsError if an open listener cannot switch to the new keys and certificates in `tls_state`.
+        """Raises CredentialsError if a running listener cannot switch to the new keys and certificates in `tls_state`.
 
-        `is_between_brokers` adds a check for the inter-broker listener: a broker with the old TLS state and a broker
-        with the new state must accept each other's certificates.
+        Set `is_between_brokers` for the inter-broker listener. Brokers do not all switch at the same moment. So on that
+        listener, a broker with the old certificates and a broker with the new ones must also accept each other.
         """
         if tls_state is None or self._tls_state is None:
             return

@@ -106,10 +106,11 @@ class Login:
 
     @property
     def refusal(self) -> str | None:
-        """Why the client's OAUTHBEARER token was rejected, or None.
+        """Why the client's OAUTHBEARER token was rejected, or None if no token was rejected.
 
-        Some clients, such as aiokafka, ignore the error response and send an ordinary request. The broker then closes
-        the connection, and gives this text as the reason.
+        The broker tells the client about the rejection in a SASL message. Some clients, such as aiokafka, ignore that
+        message and go on to send an ordinary request. The broker then closes the connection, and gives this text as the
+        reason.
         """
         refused = self._server.refused if isinstance(self._server, BearerServer) else None
         return None if refused is None else str(refused)

@@ -32,11 +32,12 @@ class CredentialsRejectedError(Exception):
 
 
 class AuthenticationPendingError(Exception):
-    """The credentials cannot be checked yet.
+    """Raised if a client's credentials cannot be checked yet, for example because the token issuer's keys are still
+    loading.
 
     The caller may await `ready`, and then retry the check once. If `ready` is None, the caller closes the connection
-    instead, so that the client reconnects. The caller must not report an authentication failure, which many clients
-    treat as fatal.
+    instead, so that the client reconnects. The caller must not report an authentication failure, because many clients
+    treat that as fatal.
     """
 
     def __init__(self, reason: str, ready: Awaitable[object] | None) -> None:
@@ -173,8 +174,8 @@ class ScramServer:
     def refused_user(self) -> str | None:
         """The user name of a failed SCRAM login, whether or not that user exists.
 
-        None if the login has not failed, or used a delegation token. A client that has not sent its proof yet has not
-        failed: it may just be slow.
+        None if the login used a delegation token, has succeeded, or is still in progress. A login counts as in progress
+        while the client has not sent its proof, because the client may just be slow.
         """
         if self._first is None or self._first[0].is_token or not self._is_over or self.identity is not None:
             return None

@@ -96,8 +96,10 @@ class RefreshPolicy(NamedTuple):
     retry_s: float = 0.1
     retry_max_s: float = 10.0
     is_awaited: bool = False
-    """Whether a login waits for the issuer's keys to be reloaded once they are stale, instead of using the stale keys.
-    This suits keys in a file, which load quickly.
+    """Whether a login that finds the issuer's keys stale must wait until they are reloaded. If False, the login uses
+    the stale keys.
+
+    Waiting is suitable for keys in a local file, which load quickly.
     """
 
 
@@ -125,9 +127,11 @@ class SigningKeys:
         return self._keys is not None
 
     def outdated(self) -> asyncio.Future[None] | None:
-        """Starts a refresh if the keys are stale and the policy forbids using stale keys.
+        """Starts to reload the issuer's keys if they are stale, and if logins must wait for fresh keys
+        (`RefreshPolicy.is_awaited`).
 
-        Returns the future that must complete before a token is checked, or None if the token can be checked now.
+        Returns a future for the reload, which the caller must await before it checks a token. Returns None if a token
+        can be checked now.
         """
         is_old = self._refreshing.is_awaited and self.is_known and self._monotonic() >= self._next_s
         return self._refresh() if is_old else None

@@ -74,8 +74,10 @@ class ClientInstance:
         self.attributes = attributes
         """The client's attributes, such as its client id, by which a metrics subscription can select clients."""
         self.version = -1
-        """The value of the broker's counter of subscription changes at the time when `wanted` was computed. If the
-        counter has changed since, `wanted` is out of date.
+        """The version of the broker's subscriptions from which `wanted`, this client's subscription, was computed.
+
+        The broker increases the version whenever a subscription changes. If the broker's version differs from this one,
+        `wanted` must be computed again.
         """
         self.wanted = ClientSubscription(0, (), DEFAULT_INTERVAL_MS)
         self.requested_ms: int | None = None
@@ -134,8 +136,10 @@ class Subscriptions:
         return instance_id, instance.wanted
 
     def forget(self, instance_id: Uuid) -> None:
-        """Removes a client instance that `ask` has just created. Call this if the response will not carry the new
-        instance id after all, so that the client can never use it.
+        """Removes a client instance that `ask` has just created.
+
+        Call this if the new instance id will not be sent to the client. The client could never use the instance, so
+        there is no reason to remember it.
         """
         self._instances.pop(instance_id, None)
 

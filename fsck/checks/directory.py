@@ -113,8 +113,9 @@ class DirectoryCheck:
         self.topics: Mapping[str, Uuid] | None = None
         self.voters: Mapping[int, Uuid] = {}
         self.sole_replicas: Mapping[TopicPartition, tuple[int, Uuid | None]] = {}
-        """The location of each partition that has only one replica. It comes from the metadata log, so it is empty
-        unless this directory holds that log.
+        """Maps each partition with only one replica to that replica's (broker id, directory id or None).
+
+        The information comes from the metadata log. So the map is empty unless the metadata log is in this directory.
         """
 
     def run(self) -> DirectoryReport:
@@ -200,8 +201,8 @@ class DirectoryCheck:
         return not has_log_files(names) and (bool(foreign_names(names)) or not is_ours_if_empty)
 
     def _report_nameless(self, folder: str) -> bool:
-        """Checks a folder that is not named like a partition. If the folder has segment files, this reports a finding
-        of the kind NOTE, and returns True.
+        """Checks a folder whose name is not a partition's name. Returns whether the folder has segment files
+        nevertheless, and in that case reports a finding of the kind NOTE.
         """
         try:
             has_segments = bool(base_offsets_of(self._files.list_dir(folder)))
@@ -228,10 +229,10 @@ class DirectoryCheck:
             return {}
 
     def _report_short(self, kind: FindingKind, name: TopicPartition, offset: int, told: str, remedy: str = "") -> None:
-        """Reports the log of partition `name` if the log ends before `offset`. That offset comes from a checkpoint
-        file.
+        """Reports the log of partition `name` if the log ends before `offset`, which comes from a checkpoint file.
 
-        `told` is the part of the message that says where the offset comes from. Each log is reported at most once.
+        The message reads "it ends at offset END, and {told} {offset}", so `told` should name the source of `offset`.
+        Each log is reported at most once.
         """
         log = self._logs.get(name)
         if log is None or offset <= log.end_offset or name in self._ends_reported:
@@ -340,8 +341,8 @@ def _check_identities(
 ) -> dict[str, MetaProperties]:
     """Checks the meta.properties of each log directory, and returns the valid files' contents by directory path.
 
-    `voters` has an entry for each directory to check. The entry maps node ids to directory ids, as recorded in that
-    directory's metadata log.
+    The keys of `voters` are the paths of the directories to check. Each value has the voters according to the metadata
+    log in that directory, as a map from node id to directory id.
     """
     found: dict[str, MetaProperties] = {}
     for path, known in voters.items():

@@ -1,4 +1,5 @@
-"""Read-only file access for the checks of `barnabas fsck`. Huge files and special files cannot harm it.
+"""Read-only file access for the checks of `barnabas fsck`. Special files, such as named pipes, are rejected so that a
+check cannot hang. `read_bytes` also rejects huge files, which could exhaust the memory.
 
 A check works on any `ReadableFiles`, including an in-memory disk. `DiskReader` opens the host's files read-only, so
 other users' directories and read-only mounts can be checked.

@@ -120,11 +120,12 @@ class LeaderEpochCheck:
             self._report_batch(self._suspect)
 
     def _judge(self, suspect: _EpochSample, *, is_alone: bool) -> None:
-        """Reports a batch (`suspect`) whose leader epoch contradicts the checkpoint file, and decides whether the batch
-        or the file is wrong.
+        """Reports either a batch (`suspect`) or the leader epoch checkpoint as damaged, because the two disagree about
+        the batch's epoch.
 
-        The batch is wrong if its epoch is lower than the previous batch's epoch, or if the next batch has the expected
-        epoch again (`is_alone`). Otherwise the file is wrong.
+        The batch is reported if its epoch is lower than the previous batch's epoch. It is also reported with
+        `is_alone`, which means that the next batch agrees with the checkpoint again. Otherwise the checkpoint is
+        reported.
         """
         if is_alone or suspect.epoch < self._epoch:
             self._report_batch(suspect)

@@ -120,9 +120,10 @@ class TimeIndexCheck:
         self.is_old = False
         """Whether the index is correct but out of date: it lacks an entry for the segment's largest timestamp."""
         self.is_torn = False
-        """Whether the start of the index was probably never written to disk, and reads as zeros.
+        """Whether the start of the time index was probably never written to disk.
 
-        The sign is that the first entry has an older timestamp than the segment's first batch.
+        Unwritten bytes read as zeros, which gives an entry with the timestamp 0. So this flag is set if the index's
+        first timestamp is older than the largest timestamp in the segment's first batch.
         """
         self._slot = 0
         self._newest = NO_TIMESTAMP

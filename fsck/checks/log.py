@@ -98,10 +98,10 @@ class ProducerFiles:
         self._producers.skip()
 
     def compare_snapshots(self, next_offset: int) -> None:
-        """Checks each producer snapshot up to `next_offset` against the producer state that results from replaying the
-        log's batches.
+        """Checks the producer snapshots whose offsets are at most `next_offset`.
 
-        All batches before that offset must have been added.
+        The caller must already have added all batches before `next_offset`. Each snapshot is compared with the producer
+        state that was computed from those batches.
         """
         while self._due <= next_offset:
             path = self._path(self._snapshots.pop(0))
@@ -127,9 +127,10 @@ class ProducerFiles:
         return self._producers.first_undecided_offset
 
     def end_of_segment(self, segment: SegmentFiles, *, is_scanned: bool) -> None:
-        """Checks a segment's transaction index after the segment's last batch has been added.
+        """Checks a segment's transaction index. Call this after adding the segment's last batch.
 
-        `is_scanned` means that the node's next start rebuilds the index, whatever the index contains.
+        `is_scanned` means that the node will rebuild this index at its next start anyway. Errors in the index are then
+        not reported.
         """
         path = f"{self._directory}/{segment.name_of(TRANSACTION_INDEX)}"
         entries: list[transaction_index.AbortedTransaction] = []

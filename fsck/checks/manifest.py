@@ -36,9 +36,11 @@ def compare_manifest(
     """Reports the segments that are listed in the directory's manifest file, but are missing or cut short. Returns a
     copy of `logs` with these losses added.
 
-    The manifest is ignored if it is outdated, which its broker epoch shows. After a clean shutdown, that epoch must
-    match the clean shutdown file. Otherwise it must be among `broker_epochs`, the latest epochs of all brokers. Pass an
-    empty collection if those epochs are unknown.
+    An outdated manifest is ignored. The manifest stores a broker epoch, and counts as current in these cases:
+
+    - After a clean shutdown: the clean shutdown file has the same epoch.
+    - After an unclean shutdown: the epoch is in `broker_epochs`, the latest epochs of all brokers. If those epochs are
+      unknown, pass an empty collection, and any epoch is accepted.
     """
     found = dict(logs)
     with suppress(OSError):  # The other checks report files that cannot be read.

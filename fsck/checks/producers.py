@@ -135,11 +135,10 @@ class ProducerCheck:
         return None
 
     def _problem_with_missing(self, producer_ids: set[int]) -> str | None:
-        """Returns a problem description if a producer snapshot lacks a producer that has an open transaction, or else
-        None.
+        """Checks that a producer snapshot has every producer with an open transaction. Returns the problem, or None.
 
-        `producer_ids` are the producers in the snapshot. A producer without an open transaction may be missing from the
-        snapshot, because such producers can expire.
+        `producer_ids` are the producers in the snapshot. Producers without an open transaction are not checked, because
+        they may have expired before the snapshot was written.
         """
         for producer_id, known in self._state.producers.items():
             if known.current_txn_first_offset is not None and producer_id not in producer_ids:

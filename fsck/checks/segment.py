@@ -190,10 +190,11 @@ class SegmentCheck:
 
 
 def problem_with_records(batch: RecordBatch) -> tuple[FindingKind, str] | None:
-    """Checks that a batch's records can be decoded, and agree with its header. The batch must have a valid CRC.
+    """Checks that a batch's records can be decoded, and agree with the batch's header. Returns the kind and description
+    of the problem, or None.
 
-    Returns the kind and description of the problem, or None. A batch may have fewer records than offsets, because
-    compaction removes records. A batch without such gaps is checked quickly, by the C extension.
+    The batch must have a valid CRC. It may have fewer records than its offset range has offsets, because compaction
+    removes records. The check is fastest if no record was removed, because the C extension can then do it.
     """
     count, offsets_count = batch.records_count, batch.last_offset_delta + 1
     if not 0 <= count <= offsets_count:

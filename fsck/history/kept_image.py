@@ -41,9 +41,12 @@ def list_complete_replicas(partition: PartitionRegistration) -> list[int]:
 def choose_source(partition: PartitionRegistration, side: Collection[int], absent: Collection[int] = ()) -> int:
     """Returns the broker whose replica of a partition is kept when `keep-history` resolves a split cluster.
 
-    `side` has the brokers that the user chose to keep. These brokers are preferred even if their replicas lag, because
-    other brokers may have records that are to be discarded. The brokers in `absent` have no folder for the partition,
-    and are chosen last.
+    The replicas are ranked by these rules, in this order:
+
+    1. The brokers in `absent` come last, because they have no folder for the partition.
+    2. The brokers in `side`, which the user chose to keep, come first. That holds even if their replicas lag, because
+       other brokers may have records that the user wants to discard.
+    3. The leader comes before the ISR, then the ELR, and then the remaining replicas.
     """
     ranked = [*list_complete_replicas(partition), *without(partition.replicas, partition.adding_replicas)]
     return min(ranked, key=lambda each: (each in absent, each not in side))

@@ -81,15 +81,18 @@ class KeepPlan(NamedTuple):
 class DiscardPlan(NamedTuple):
     choice: HistoryChoice
     logs: list[LogFolder]
-    """The logs that the node will probably move aside at its next start.
+    """The partition logs that this node will probably move aside at its next start, because another broker's replica is
+    kept.
 
-    This is an estimate from the node's own metadata. The real choice is made from the metadata that the cluster keeps.
+    The list is only an estimate, because it is based on this node's own metadata, which is being discarded. At its
+    start, the node decides from the metadata that was kept.
     """
     imported: HistoryExport | None = None
-    """The metadata that this voter will adopt instead of its own, or None.
+    """The exported metadata of another node, which this voter will adopt instead of its own. None if there is no
+    export.
 
-    If the node that the user chose in `keep-history` is not a voter, it exports its metadata to a file. This field
-    holds that file's content.
+    In `keep-history`, the user may choose to keep the metadata of a node that is not a voter. That node exports its
+    metadata to a file, and the user takes the file to a voter.
     """
 
 

@@ -66,10 +66,11 @@ def _keep(files: Files, facts: NodeFacts, plan: KeepPlan, stray_name: str, now_m
 
 
 def _export(files: Files, facts: NodeFacts, plan: KeepPlan, stray_name: str, now_ms: int) -> None:
-    """Exports this node's metadata to a file, which the operator must take to a voter. Moves the metadata log aside.
+    """Exports this node's metadata to a file, which the operator must take to a voter. Also moves this node's metadata
+    log aside.
 
-    The node then has no metadata log, and must fetch the metadata from the quorum when it starts. So it cannot finish
-    starting until a voter has imported the file.
+    At its next start, the node must fetch the metadata from the quorum. That start cannot finish until a voter has
+    imported the file.
     """
     voters = facts.membership.voters
     export = HistoryExport(

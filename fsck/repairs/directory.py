@@ -96,8 +96,8 @@ class Rename:
 class CheckpointStep:
     """The repair step that updates a log directory's offset checkpoints to match its logs.
 
-    This step runs after the steps in `repaired`, which repair single logs, and uses the offsets that result from those
-    steps.
+    Repairing a log can change the log's offsets. So this step runs after the steps that repair the individual logs
+    (`repaired`), and takes the new offsets from them.
     """
 
     notes: Sequence[str] = ()
@@ -168,10 +168,10 @@ def plan_repair(
     now_ms: int,
     is_only_replica: bool = False,
 ) -> Plan:
-    """Returns the repair steps for the findings, in order.
+    """Returns the ordered steps that repair the problems in `findings`.
 
-    If `cluster` is None, it is unknown whether other brokers have intact replicas. Damaged records are then discarded
-    only if `is_only_replica` is set.
+    `cluster` tells which partitions have replicas on other brokers. If `cluster` is None, an intact replica may exist
+    elsewhere. The plan then discards damaged records only if `is_only_replica` says that there is no other replica.
     """
     planner = _Planner(files, reports, cluster, new_uuid, now_ms, is_only_replica=is_only_replica)
     return planner.plan(findings)
@@ -452,7 +452,10 @@ def _describe_failure(path: str, error: Exception) -> UnrepairedDamage:
 
 
 def _remove_clean_shutdown_file(files: Files, directory: str, archive: Archive) -> bytes:
-    """Removes the clean shutdown file, so that a start during the repair recovers any half-done work.
+    """Removes the clean shutdown file before a repair.
+
+    If the repair is interrupted and the node is started, the node then runs log recovery, which cleans up the half-done
+    work.
 
     Returns the file's content, so that the file can be restored after the repair. Returns empty bytes if there was no
     such file.

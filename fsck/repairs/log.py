@@ -239,11 +239,11 @@ class LogStep:
 
 
 def _out_of_the_way(files: Files, path: str, segments: Sequence[SegmentPlan]) -> list[SegmentPlan]:
-    """Gives a misnamed segment file a temporary name if another segment needs its current name. Returns the updated
-    plans for all segments.
+    """Frees the file names that the repair will give to segments. Returns the updated plans for all segments.
 
-    The temporary name is the base offset without leading zeros, such as `500.log`. If the repair is interrupted, the
-    next run still recognizes that file as a segment.
+    A segment file with a wrong name may occupy the name that another segment needs. Such a file gets a temporary name:
+    its base offset without leading zeros, such as `500.log`. If the repair is interrupted, the next run still
+    recognizes that file as a segment.
     """
     wanted = {segment.new_name for segment in segments}
     found = []

@@ -85,10 +85,10 @@ class LogPlan(NamedTuple):
     end_offset: int
     """The log end offset before the damage. The repair must restore it, so that no offset is assigned twice."""
     overlapped: Sequence[LostRange]
-    """The offsets that are lost because a segment is dropped for overlapping with another segment.
+    """The offsets that are lost because two segments overlap, and the repair keeps only one of the two.
 
-    The dropped segment has batches at these offsets, and the kept segment has none. The batches are not copied over,
-    because compaction may have removed them from the kept segment on purpose. Copying them could bring back deleted
+    The dropped segment has batches at these offsets, and the kept segment has none. The repair does not copy these
+    batches to the kept segment. Compaction may have removed them on purpose, so copying them could bring back deleted
     keys.
     """
 
@@ -251,8 +251,9 @@ class _Salvage:
     def _known_end(self, following: int | None) -> int | None:
         """Returns the offset at which the current segment file should end, or None if that is unknown.
 
-        Normally this is `following`, the first offset of the next file. For the last file, the result is the
-        `end_offset` that was given to `plan_salvage`, provided that the batches read so far end before that offset.
+        Normally this is `following`, the first offset of the next file. The last file has no next file, and should end
+        at the `end_offset` that was passed to `plan_salvage`. If the batches read so far already reach `end_offset`,
+        the last file's end is unknown.
         """
         if following is None and self._end_offset is not None and self._end_offset > self._next_offset:
             return self._end_offset
@@ -312,7 +313,8 @@ class _Salvage:
     def _is_in_other_file(self, number: int, batch: RecordBatch) -> bool:
         """Whether another segment file has the same batch at the same offset.
 
-        That would show that the two files overlap, and that the batch's offset field is not damaged.
+        This is asked about a batch whose offset does not fit its position in its own file. If another file has the
+        batch too, the offset is not damaged, and the two files just overlap.
         """
         for source in reversed(self._sources):
             if source.name and source is not self._sources[number] and source.first_offset <= batch.base_offset:
@@ -372,8 +374,9 @@ def _restore_batch(
     """Tries to recover a batch from a damaged byte range. This works if the damage is limited to the header fields that
     the batch's CRC does not cover.
 
-    Returns (the corrected batch or None, whether the range may hold new records). The second item is False if the range
-    only repeats earlier offsets, so that dropping the range loses nothing.
+    Returns a pair. The first item is the corrected batch, or None if no batch can be recovered. The second item says
+    whether dropping the range might lose records. It is False only if the range holds an intact batch that starts
+    before `first_offset`, and so repeats earlier offsets.
     """
     batch = _read_intact_batch(file, broken)
     if batch is None:
@@ -431,9 +434,9 @@ def _find_sources(files: ReadableFiles, directory: str) -> list[_Source]:
 
 
 def damaged_swaps(files: ReadableFiles, directory: str, names: Sequence[str]) -> list[str]:
-    """Returns the names of all `.swap` segments from a finished compaction if at least one of them is damaged.
+    """Checks the `.swap` segments, which a compaction has finished writing but has not yet renamed.
 
-    Returns an empty list if all are intact.
+    If any of them is damaged, returns the names of all of them. If all are intact, returns an empty list.
     """
     swaps = [name for name in finished_among(leftovers_among(files, directory, names)) if name.endswith(LOG + SWAP)]
     return swaps if any(_is_damaged(files, f"{directory}/{name}", int(name[:20])) for name in swaps) else []

@@ -1,6 +1,6 @@
-"""The DescribeConfigs keys with which a broker reports its own part in the backup.
+"""The DescribeConfigs keys that describe one broker's own backup activity, such as the bytes that it has uploaded.
 
-The other keys of the backup status describe the broker that coordinates the backup.
+All other backup status keys are about the one broker that coordinates the backup.
 """
 
 from typing import Final

@@ -20,9 +20,9 @@ class CertainSequences(msgspec.Struct, frozen=True, array_like=True):
     leader_epoch: int
     """The leader epoch of the broker that sends the response."""
     uncertain_ids: list[int]
-    """The ids of the listed producers that may have written a later batch than the response shows.
+    """The ids of the producers whose last batch in this DescribeProducers response may not be their real last batch.
 
-    For all other producers, the response is known to show the last batch.
+    Every other producer in the response is known to be shown with its real last batch.
     """
 
 

@@ -21,8 +21,8 @@ It is a broker setting that a group can override.
 class BacklogKind(StrEnum):
     """Why a group's unread records have waited too long.
 
-    `barnabas doctor` uses each value as the kind of a finding. A group's partitions may have different values. The
-    group as a whole then gets the value that is declared last in this enum.
+    `barnabas doctor` uses each value as the kind of a finding. The values are ordered by priority, lowest first. If a
+    group has different problems in different partitions, the group is reported with the value of the highest priority.
     """
 
     UNDECIDED = "undecided"
@@ -57,10 +57,11 @@ class Stall(msgspec.Struct, frozen=True):
     """How long the group's next record had been unread when the stall was detected, at `found_ms`."""
 
     def measure_wait_s(self, now_ms: int) -> float:
-        """Returns how long the stuck group's next record has been unread at the time `now_ms`.
+        """Returns how long a stuck group's next record has been unread, at the time `now_ms`.
 
-        The result is at least `waited_s`, even if `now_ms` is earlier than `found_ms`. That can happen on another
-        machine or after a reboot, and a clock that is behind must not make the stall look resolved.
+        The result is `waited_s` plus the time from `found_ms` to `now_ms`. On another machine or after a reboot, the
+        clock may be behind, so that this time is negative. It then counts as zero, because a shorter wait could make
+        the group look as if it were no longer stuck.
         """
         return self.waited_s + max(0, now_ms - self.found_ms) / 1000
 
@@ -73,9 +74,9 @@ class WatchedTopic(msgspec.Struct, frozen=True, omit_defaults=True):
     details.
     """
     has_own_members: bool = False
-    """Whether only some of the group's members subscribe to the topic, and this has been so for a long time.
+    """Whether the topic has long been subscribed to by only some of the group's members.
 
-    It happens if two services share one group id.
+    That happens if two services with different topics share one group id.
     """
 
 

@@ -11,10 +11,10 @@ import msgspec
 
 
 class Progress(StrEnum):
-    """Whether a group keeps up with its input.
+    """Whether a consumer group keeps up with the records that are written to its topics.
 
-    A group's partitions may have different values. The group as a whole then gets the value that is declared last in
-    this enum.
+    The values are ordered by priority, lowest first. If a group's partitions have different values, the group is
+    reported with the value of the highest priority.
     """
 
     NO_MEMBERS = "no members"
@@ -72,9 +72,9 @@ class GroupLag(msgspec.Struct, kw_only=True, omit_defaults=True):
     unmeasured: str | None = None
     """A partition of the group whose lag could not be sampled several times in a row. None if there is none."""
     has_verdict: bool = False
-    """Whether the group coordinator itself judges the group's lag. If so, it reports a `Backlog` when the group's
-    records have been unread for too long.
+    """Whether the group coordinator itself decides if the group's lag is a problem.
 
-    If False, the client must make that judgement from the lag.
+    If True, the coordinator reports a `Backlog` when the group's records have been unread for too long. If False, the
+    client must decide from the lag values.
     """
     partitions: dict[str, TimeLag] = {}

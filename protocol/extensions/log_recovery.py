@@ -32,8 +32,10 @@ Older entries can be dropped, because the coordinators processed them long ago.
 
 
 class IntactLogs(msgspec.Struct, frozen=True, array_like=True):
-    """The logs of a restarted broker that are proven to have lost no acknowledged record. `broker_epoch` identifies the
-    broker's earlier registration, from which the proof starts.
+    """The partitions in which a restarted broker can prove that it has lost no acknowledged record.
+
+    `broker_epoch` is the epoch with which the broker was registered before the restart. The controller accepts the
+    proof only if its own metadata has the same epoch for that registration.
     """
 
     broker_epoch: int
@@ -64,8 +66,10 @@ class LogReport(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 class LogReports(msgspec.Struct, frozen=True, array_like=True):
     time_ms: int
-    """The broker's wall-clock time. The clock may have been set back, so the value is raised to at least the time of
-    the last record in the broker's coordinator logs.
+    """The broker's wall-clock time when it made this report.
+
+    The clock may have been set back. So the value is never earlier than the newest record in the broker's replicas of
+    the coordinators' topics, such as `__consumer_offsets`.
     """
     logs: list[LogReport]
 
@@ -88,8 +92,9 @@ class PendingElection(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The replicas that the controller must consider when it next elects a partition's leader.
 
     This struct is a tagged field of the partition's metadata records. The controller stores it only while the partition
-    cannot acknowledge writes, because it has no leader or too few in-sync replicas. Any PartitionChangeRecord without
-    the tagged field clears the struct, including every one that Apache Kafka writes.
+    cannot acknowledge writes, because it has no leader or too few in-sync replicas. A PartitionChangeRecord without the
+    tagged field clears the stored struct. Apache Kafka never writes the field, so each of its PartitionChangeRecords
+    clears the struct.
     """
 
     last_isr: tuple[int, ...] = ()
@@ -113,8 +118,8 @@ class Loss(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 class RecoveryStatus(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     adjustments: str = ""
-    """A text that counts the corrections which the broker made after a recent loss of records, such as offsets that
-    were moved back. Empty if there were none.
+    """A summary, for people, of what the broker corrected after a recent loss of records. For example, it says how many
+    committed offsets were moved back. Empty if nothing was corrected.
     """
     end_offsets: dict[str, int] = {}
     """The log end offsets of the broker's replicas, for some of the partitions that have no leader."""

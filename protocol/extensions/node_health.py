@@ -47,8 +47,9 @@ class DiskHealth(msgspec.Struct, frozen=True, omit_defaults=True):
     def is_hung(self, after_ms: int = FAULT_AFTER_MS) -> bool:
         """Whether the disk counts as hung, because a write or sync has been pending for too long.
 
-        If no other sync finishes in the meantime, the limit is `after_ms`. If other syncs do finish, the limit is
-        several times higher. The disk is then working, and the pending operation may just have a gigabyte to write.
+        The disk is hung if an operation has been pending for `after_ms`, and no other sync has finished in that time.
+        If other syncs do finish, an operation may be pending several times as long: the disk is working, and the
+        operation may just have a gigabyte to write.
         """
         return self.stalled_ms >= after_ms or self.pending_ms >= _BUSY_DISK_FACTOR * after_ms
 
@@ -118,9 +119,10 @@ def find_listeners_lost_by_all(reports: Iterable[HealthReport]) -> set[str]:
 
 
 def without_listeners_lost_by_all(reports: Mapping[int, HealthReport]) -> dict[int, HealthReport]:
-    """Returns copies of the health reports that leave out the client listeners which are unreachable on every node.
+    """Returns copies of the health reports, without the client listeners that are unreachable on every node.
 
-    Such a listener is probably behind a firewall, and does not show that any node is faulty.
+    If the listener EXTERNAL cannot be reached on any node, a firewall is the likely cause. So the failed probes do not
+    show that a node is faulty.
     """
     lost = find_listeners_lost_by_all(reports.values())
     if not lost:

@@ -2,7 +2,8 @@
 records.
 
 The operator chooses the replica to keep, and that replica leads the partition. The call then makes a follower copy its
-whole log again from the leader. The call also makes the leader save those of its records that tiered storage lacks.
+whole log again from the leader. If the leader has records that are missing from tiered storage, the call also makes the
+leader save a copy of them.
 
 The command repeats the call to learn the progress. Each call names a leader epoch, and the copy is tied to that epoch.
 So after a leader change, an old or repeated call cannot make a follower copy from a replica that the operator has not
@@ -34,10 +35,10 @@ class RecopyLog(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     Nothing is started if a copy for this leader epoch is already running or done.
     """
     is_chosen: bool = False
-    """Whether the operator has chosen to keep the current leader's records.
+    """Whether the operator has chosen the current leader as the replica to keep.
 
-    The flag may be sent to any broker. If the leader gets both this flag and `starts`, it also compares its log with
-    the segments in tiered storage.
+    A call to any broker may have this flag. If a call to the leader has both this flag and `starts`, the leader
+    compares its log with the segments in tiered storage.
     """
     discards: bool = False
     """Whether the operator gave `--discard` to `barnabas cluster keep-replica`. Brokers read this only through
@@ -51,8 +52,10 @@ class RecopyLog(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
     @property
     def lets_leader_skip_saving(self) -> bool:
-        """Whether the leader may skip saving a copy of the records that tiered storage lacks. This matters only if the
-        leader's disk has no room for the copy.
+        """Whether the leader may continue a replica repair without saving a copy of some records.
+
+        Normally the leader first saves the records that it has, but that are missing from tiered storage. If this
+        property is True, the leader skips that step when its disk has no room for the copy.
         """
         return self.discards and self.is_chosen
 
@@ -74,9 +77,10 @@ class RecopyReply(msgspec.Struct, frozen=True, kw_only=True):
     """The space in `log_dir` that a new copy of the partition's log may use; None if it is unknown."""
     copied_bytes: int = 0
     stray_path: str | None = None
-    """Where the replaced data was saved: a follower's old log, or the records that a leader has set aside.
+    """The path to which `barnabas cluster keep-replica` has saved data on this broker. For a follower, the data is its
+    old log. For a leader, it is the records that the leader has set aside.
 
-    It is set once the copy is done.
+    None until the broker has finished copying.
     """
     is_tiered: bool = False
     has_backup: bool = False

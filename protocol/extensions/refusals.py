@@ -95,9 +95,9 @@ class Refusal(msgspec.Struct, frozen=True, omit_defaults=True):
     That is so if the client was only looking up the resource, and otherwise produces or consumes successfully.
     """
     scram_iterations: dict[str, int] | None = None
-    """For a failed login: the user's SCRAM iteration count for each mechanism.
+    """For a failed login: the iteration count of each of the user's SCRAM credentials, by mechanism name.
 
-    It is empty for a PLAIN user, and None if the broker runs release 0.5.
+    Empty if the user has no SCRAM credentials, as with a PLAIN user. None if the broker runs release 0.5.
     """
     detail: str = ""
     """For a rejected group member: what the member's setting conflicts with, or the coordinator's error message."""

@@ -46,8 +46,8 @@ class ReplicaDifference(msgspec.Struct, frozen=True, kw_only=True):
     """
     found_ms: int = 0
     compared_offset: int | None = None
-    """How far the broker has compared the replicas since the difference at `offset` was repaired. None while the
-    records at `offset` still differ.
+    """The offset up to which the broker has compared the replicas, while it searches for a further difference.
 
-    During this comparison of the rest of the log, `offset` and `sides` still describe the repaired difference.
+    The search begins once the replicas no longer differ at `offset`. Until then, this field is None. During the search,
+    `offset` and `sides` still describe the old difference.
     """

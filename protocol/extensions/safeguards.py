@@ -61,9 +61,10 @@ class Blockage(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     is_only_replica: bool = False
     trim_offset: int | None = None
-    """The offset up to which records must be deleted to remove the log's holes.
+    """The offset to which the log start must be moved, by deleting records, so that the log has no holes (ranges of
+    lost offsets) any more.
 
-    None if the topic's records must not be deleted for that purpose.
+    None if deleting records is not an acceptable remedy for this topic.
     """
 
 

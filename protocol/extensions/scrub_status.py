@@ -52,9 +52,9 @@ class ScrubStatus(msgspec.Struct, frozen=True, kw_only=True):
     `replicas-differ`).
     """
     compared_bytes: int | None = None
-    """The number of bytes that the scrub pass has found to be equal in this broker's replica and all other replicas.
+    """How many bytes of this broker's logs the scrub has compared with all other replicas and found equal.
 
-    None if the broker's release does not compare replicas.
+    None if the broker runs an older release, which does not compare replicas.
     """
     uncompared_bytes: int = 0
     uncompared_reasons: tuple[str, ...] = ()

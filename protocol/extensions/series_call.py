@@ -20,7 +20,8 @@ TOPICS_MAX: Final = 400
 GROUPS_MAX: Final = 250
 """The maximum number of groups that get their own time series on a broker.
 
-For all further groups together, only one sum is kept. `TOPICS_MAX` limits topics in the same way.
+The remaining groups share one time series, which has the sum of their lags. `TOPICS_MAX` is the same kind of limit for
+topics.
 """
 
 
@@ -64,9 +65,11 @@ class TopicValues(NamedTuple):
 class GroupValues(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The lag of the consumer groups during the interval that one point of a time series covers.
 
-    The values are each group's highest lag in the interval, and the longest time for which any group has left a record
-    unread. The lags are listed by group, because two coordinators may report the same group. With only a sum from each
-    coordinator, that group would be counted twice.
+    `lags` has each group's highest lag in the interval. `waited_s` is the longest time for which any group has left a
+    record unread.
+
+    A client adds up the lags that all brokers report, and two brokers may report the same group. So the lags are listed
+    by group and not as a sum, which lets the client count each group once.
     """
 
     indexes: bytes
@@ -90,8 +93,10 @@ class SeriesPoint(msgspec.Struct, kw_only=True, array_like=True, gc=False):
     is_complete: bool
     """Whether the broker was recording during the whole interval of this point."""
     has_sizes: bool
-    """Whether the broker measured the topic sizes at the end of the point's interval. If not, this point's sizes must
-    not be added to other brokers' sizes, because a partition whose leader has moved could be counted twice.
+    """Whether the broker measured the topic sizes at the end of this point's interval.
+
+    A client adds up the sizes from all brokers, and must leave out a point for which this is False. Its sizes may be
+    from an earlier moment. If a partition's leader has changed since, both leaders would count the partition.
     """
     brokers: tuple[int, ...]
     """The ids of the brokers that were registered during the point's interval."""
@@ -121,9 +126,10 @@ class SeriesReply(msgspec.Struct, kw_only=True):
     recorded_samples: int
     """How far back the broker's time series go, at any resolution, as a number of sampling intervals."""
     intact_since_ms: int = 0
-    """The time since which the broker's time series are complete.
+    """The time since which the broker has lost none of the time series points that it recorded.
 
-    A gap after this time means that the broker was down. An earlier gap may also mean that recorded points were lost.
+    If points are missing after this time, the broker was down. If points are missing before this time, the broker was
+    either down or has lost them.
     """
     is_loading: bool = False
     """Whether the broker is still loading the points that it recorded before its last restart. If so, the reply lacks
@@ -147,6 +153,7 @@ class SeriesReply(msgspec.Struct, kw_only=True):
     starts_ms: list[int] = []
     groups: list[str] = []
     partly_withheld_groups: list[str] = []
-    """The groups that are left out of some points of the time series. During those points, the group read a topic that
-    the caller may not describe."""
+    """The groups whose values were removed from some of the reply's points. A group is removed from a point if, during
+    that point's interval, the group read a topic that the caller may not describe.
+    """
     points: list[SeriesPoint] = []

@@ -41,11 +41,10 @@ def topic_id_in(headers: Iterable[Header]) -> bytes | None:
 
 
 def with_topic_id(record: CoordinatorRecord, topic_id: bytes | None) -> CoordinatorRecord:
-    """Returns an offset commit record with `topic_id` stored in its value.
+    """Returns an offset commit record with `topic_id`, which comes from the record's header, copied into the record's
+    value.
 
-    The caller takes `topic_id` from the record's header.
-
-    A value that already has a topic id is unchanged.
+    If the value already has a topic id, the record is returned unchanged.
     """
     key, value, version = record
     if topic_id is None or type(value) is not OffsetCommitValue or value.topic_id != ZERO_UUID:

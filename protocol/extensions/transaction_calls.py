@@ -79,10 +79,10 @@ class FindOutcomes(msgspec.Struct, frozen=True, array_like=True):
     shards: list[tuple[int, int]]
     """Partitions of `__transaction_state`, with their leader epochs."""
     transactions: list[tuple[OpenTransaction, int | None]]
-    """The open transactions to decide, as pairs of (transaction, loss epoch).
+    """The open transactions whose outcome the coordinator is asked to decide.
 
-    If a transaction was already open when its partition last lost records, the loss epoch is the leader epoch of that
-    loss. For any other transaction, the loss epoch is None.
+    Each item is a pair of the transaction and a leader epoch. If the transaction was already open when its partition
+    last lost records, the epoch is the leader epoch of that loss. Otherwise the epoch is None.
     """
 
 

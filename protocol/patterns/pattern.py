@@ -93,8 +93,11 @@ class Pattern:
         self._begin = frozenset({start, self._at_start})
         self._known: _Steps = {}
         self._known_before: _Steps = {}
-        """The older half of the cache of NFA transitions. When the newer half, `_known`, is full, it becomes the older
-        half, and the previous older half is dropped. An old entry that is used again is copied to `_known`."""
+        """The older of two caches of NFA transitions.
+
+        New entries go to the other cache, `_known`. When `_known` is full, it replaces this cache, and a new `_known`
+        starts empty. An entry that is found here is copied to `_known`, so entries that are in use survive.
+        """
         self._is_final: dict[frozenset[int], bool] = {}
 
     def fullmatch(self, text: str) -> bool:

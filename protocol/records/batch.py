@@ -212,10 +212,10 @@ class RecordBatch:
 
 
 def int64(value: int) -> int:
-    """Wraps a value around to a signed 64-bit integer.
+    """Wraps a value around to a signed 64-bit integer, as Java's arithmetic does.
 
-    This is needed for records in a log whose timestamps overflow. Validation rejects such timestamps in newly produced
-    records.
+    A record's timestamp is the batch's base timestamp plus a delta, and that sum can overflow. Newly produced records
+    are rejected in that case, but an existing log may contain such records.
     """
     return value if -(2**63) <= value < 2**63 else (value + 2**63) % 2**64 - 2**63
 

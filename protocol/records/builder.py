@@ -160,10 +160,10 @@ class RecordsBuilder:
 
 
 def seal(base_offset: int, partition_leader_epoch: int, covered: Buffer, payload: Buffer) -> bytes:
-    """Returns the first 21 bytes of a batch, which include its length and CRC.
+    """Returns the first 21 bytes of a batch: the base offset, length, leader epoch, magic and CRC.
 
-    The length and the CRC are computed from the rest of the batch: `covered` is the other 40 bytes of the header, and
-    `payload` is the encoded records.
+    The length and the CRC are computed from the rest of the batch, which the caller passes in two parts. `covered` is
+    the remaining 40 bytes of the header, and `payload` is the encoded records.
     """
     length = HEADER_BYTES - LOG_OVERHEAD_BYTES + len(payload)
     crc = crc32c(payload, crc32c(covered), 0)

@@ -405,8 +405,8 @@ def _zstd_frame(view: memoryview, start: int, blocks_left: int, room: int) -> tu
     Returns (the frame's end position, its maximum decompressed size, `blocks_left` minus the frame's blocks). The size
     is -1 for a skippable frame.
 
-    Raises DecodeError if the frame has more than `blocks_left` blocks. If the blocks within that limit could already
-    decompress to more than `room` bytes, the error is the more specific DecompressionLimitError.
+    The scan stops with an error after `blocks_left` blocks. The error is DecompressionLimitError if the blocks scanned
+    so far could decompress to more than `room` bytes, and otherwise DecodeError.
     """
     end = len(view)
     if end - start < 8:

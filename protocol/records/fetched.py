@@ -32,8 +32,9 @@ class Fetched(NamedTuple):
     is_at_end: bool = False
     """Whether the log had nothing from `start` on."""
     is_truncated: bool = False
-    """Whether the log was truncated at the offset `start`. This means that the consumer had already fetched records
-    from `start` on, but a new leader does not have them. Reading continues at `start`.
+    """Whether the consumer must go back to the offset `start`, because the partition's log was truncated there.
+
+    The consumer had already fetched records from `start` on, but the partition's new leader does not have them.
     """
 
 

@@ -45,7 +45,7 @@ _FIELDS_POSITIONS: Final = (18, 26)
 class LegacyRecordBatch(RecordBatch):
     """A message of format 0 or 1, or a compressed wrapper of several, with the interface of a `RecordBatch`.
 
-    A field that the old formats lack, such as the producer id, has the value that stands for "none".
+    The old formats lack some header fields. Such a field has its value for "none": for example, the producer id is -1.
     """
 
     __slots__ = ()

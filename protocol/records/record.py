@@ -28,7 +28,8 @@ SEQUENCE_MAX: Final = 2**31 - 1
 
 
 class Record(msgspec.Struct, gc=False):
-    """A record with its absolute offset, timestamp (ms) and sequence (-1 without a producer id).
+    """A decoded record. Its offset, timestamp (in ms) and sequence number are absolute values, not deltas. The sequence
+    number is -1 if the batch has no producer id.
 
     A header key that is not UTF-8 is decoded with surrogate escapes, so that encoding the key again gives the original
     bytes.

@@ -105,8 +105,9 @@ def walk_pure(
 ) -> tuple[int, int, int, list[tuple[int, int, int]] | None]:
     """Validates a batch's records in pure Python, exactly like `_native.walk`.
 
-    Returns (error code, record index, largest timestamp, rule violations). The first two items describe a malformed
-    record, and the code is 0 if there is none. The last item lists the records that break a topic rule, or is None.
+    Returns (error code, record index, largest timestamp, rule violations). If a record is malformed, the error code
+    says how, and the index says which record. Otherwise the code is 0. The rule violations are the records that lack a
+    required key or have a timestamp out of range, or None if there are no such records.
     """
     largest = NO_TIMESTAMP
     found: list[tuple[int, int, int]] = []

@@ -71,10 +71,12 @@ class Limits:
         id).
         """
         self._others_by_user, self._others_by_client_id = False, True
-        """How the metrics group the usage of clients that have no limit: by user, by client id, or by both.
+        """Whether clients without a limit have their usage counted by user, by client id, or by both. This affects only
+        the metrics.
 
-        If the configured limits are all of one kind, the grouping follows that kind. For example, with only per-user
-        limits, usage is grouped by user. With limits of several kinds, usage is grouped by client id.
+        If all configured limits are of one kind, these clients are counted in the same way as the clients with limits.
+        For example, if there are only per-user limits, they are counted by user. If there are several kinds of limit,
+        they are counted by client id.
         """
 
     def change(self, entity: QuotaEntity, quotas: Mapping[str, float]) -> None:

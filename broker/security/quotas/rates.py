@@ -29,10 +29,11 @@ class Windows(NamedTuple):
 
 
 class Rate(WindowedSum):
-    """Measures usage per second over the recent sample windows.
+    """Measures a client's usage per second over the recent sample windows.
 
-    The usage is always divided by the length of at least `samples - 1` windows, even for a new client. For example,
-    with 11 windows of one second, a new client may use ten seconds' worth of its quota in one burst.
+    The rate is the total usage divided by the elapsed time. The elapsed time always counts as at least `samples - 1`
+    windows, even for a client that has just connected. For example, with 11 windows of one second, a new client may use
+    ten seconds' worth of its quota in one burst.
     """
 
     __slots__ = ("_windows",)
@@ -64,10 +65,13 @@ class Rate(WindowedSum):
 
 
 class TokenBucket:
-    """A token bucket that holds a client's unused quota. Unused quota accumulates for at most the length of all sample
-    windows.
+    """A token bucket that holds a client's unused quota.
 
-    One request may overdraw the bucket. Nothing more is then granted until the bucket's balance is no longer negative.
+    The bucket has a limited size. For example, with 11 sample windows of one second, it holds at most 11 seconds' worth
+    of quota.
+
+    One request may take more than the bucket holds, which makes the balance negative. The client then gets nothing more
+    until the balance is back at zero.
     """
 
     __slots__ = ("_changed_ms", "_tokens", "_windows")
