@@ -96,8 +96,8 @@ def checked_range(expected: Range, data: memoryview) -> RangeContent:
     """Checks a range of batches that was downloaded from the backup. Returns the intact batches, and the offsets that
     are lost to damage.
 
-    Each batch is checked too, because the checksum of the range does not reveal damage that the log already had before
-    the upload.
+    The range has a checksum, but that was computed at the upload. It does not reveal batches that were already damaged
+    in the log, so each batch is checked as well.
     """
     try:
         check_range(expected, data)

@@ -4,8 +4,9 @@ No checksum covers a batch's leader epoch. A wrong epoch usually stands out from
 backup stores a log as separate ranges of batches, and the first and the last batch of a range have only one neighbour.
 A wrong epoch there goes unnoticed, and would make intact batches of the restored log look out of order.
 
-The backup also records the last epoch of each range, taken from the leader's checkpoint file. So a batch's epoch must
-lie between the recorded epochs of the previous range and of its own range. Otherwise the restore corrects it.
+The backup also records the last epoch of each range, taken from the leader's checkpoint file. Suppose that one range
+ends with epoch 3, and the next range with epoch 5. Every batch of the second range must then have an epoch from 3 to 5.
+The restore corrects any epoch outside these bounds.
 """
 
 from __future__ import annotations

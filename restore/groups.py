@@ -6,8 +6,8 @@ beyond the end of the restored log, and it would commit that position. Removing 
 join again, and to continue from the restored offsets. Group epochs are also raised by a large step, so that a delayed
 request of an old member cannot match a new epoch.
 
-Committed offsets need lowering only if the backup point is incomplete. Such a point has an older state of some logs
-than of the rest, so `__consumer_offsets` can be ahead of those logs.
+Committed offsets need lowering only if the backup point is incomplete. In such a point, the backups of some partitions
+are older than the rest. `__consumer_offsets` can then have commits for records that those older backups lack.
 """
 
 from __future__ import annotations
@@ -116,9 +116,10 @@ def lowered_offsets(
 def lowered_share_states(
     batches: Iterable[RecordBatch], ends: Mapping[tuple[Uuid, int], int]
 ) -> Iterator[CoordinatorRecord]:
-    """Yields share snapshot records that cut the share groups' state back to the restored logs.
+    """Yields records for `__share_group_state` that make the share groups forget offsets that the restored logs do not
+    have.
 
-    Each record removes what one share partition knows about offsets beyond the log end offset.
+    Each record is a new snapshot of one share partition, without the state of offsets beyond the log end offset.
 
     `ends` has the log end offsets. `batches` are from one partition of `__share_group_state`.
     """

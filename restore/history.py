@@ -17,9 +17,9 @@ def points_with_deleted_topics(
 ) -> Iterator[tuple[PointHeader, list[str] | None]]:
     """Yields each backup point with the names of the topics that were deleted since the previous point.
 
-    A deleted topic is listed even if a new topic has taken its name. The list is None if the metadata of either point
-    is unreadable. A point whose header is unreadable is skipped, and the topics deleted before it are listed at the
-    next point. Raises StoreError.
+    A deleted topic is listed even if a new topic has taken its name. The list is None if the cluster metadata of the
+    point, or of the previous point, is unreadable. If a point's header is unreadable, the point is skipped, and the
+    next point is compared with the last readable one. Raises StoreError.
     """
     key, topics = "", dict[Uuid, str]() if numbers.start <= oldest else None
     if numbers and numbers.start > oldest:

@@ -42,8 +42,8 @@ class SegmentLayout(NamedTuple):
     is_trimmed: bool = False
     """Whether the downloaded data may begin with batches before `base_offset`, which must be dropped.
 
-    This is set for the first segment after the part of the log that is in tiered storage. That segment is made from a
-    single backed-up range of batches.
+    This happens in a tiered log. Its first local segment must begin exactly where the records in tiered storage end,
+    but a backed-up range of batches may begin earlier. That range becomes a segment of its own, with this flag set.
     """
 
 

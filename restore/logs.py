@@ -77,8 +77,9 @@ def build_log(
     """Turns a partition's downloaded files into a complete, synced log. Raises DamagedLogError if log recovery rejects
     any downloaded batch.
 
-    `stale_ends` matters only for an incomplete backup point, in which some logs have older data than the rest. It has
-    the end offsets of those logs, so that the groups' offsets can be lowered to these ends.
+    `stale_ends` matters only for an incomplete backup point, in which the backups of some partitions are older than the
+    rest. It has the end offsets of those partitions. If a group's offset lies beyond such an end, the offset is
+    lowered.
 
     If lost offsets force the restore to abort a transaction, the transaction is added to `losses`.
     """

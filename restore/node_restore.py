@@ -95,8 +95,9 @@ class NodeRestore:
         self._may_repeat_writes = False
         """Whether this download has resumed an interrupted attempt, and has not synced its files yet.
 
-        The download may then be rewriting data whose sync failed in the interrupted attempt. After a failed sync, a
-        plain second sync is not enough to make the data durable.
+        The interrupted attempt may have written the same bytes, and failed to sync them. After a failed sync, a second
+        sync can succeed without making the data durable. So while this is True, the data is also read back from the
+        disk after the sync.
         """
         self._logs = _spread(list(self._led_logs(image)), node.config.log_dirs)
         self._reads = list(plan_reads(self._destinations()))
@@ -141,10 +142,11 @@ class NodeRestore:
                     position += each.size
 
     def claim_directories(self, locks: ExitStack, interrupted: Progress | None) -> None:
-        """Locks the node's directories for the restore.
+        """Locks the node's directories for the restore, and checks that they can be used.
 
-        Then checks that they have enough space, and that no other restore has written to them since `interrupted` was
-        read.
+        `interrupted` is the progress of an earlier attempt, which the caller has read before taking the lock, or None.
+        If the progress on disk is now different, another restore has written to the directories, and this raises
+        RestoreError. Without an earlier attempt, this also checks that there is enough space.
         """
         self.node.lock(locks)
         if self.node.read_progress() != interrupted:

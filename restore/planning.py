@@ -61,7 +61,8 @@ class RestoreOptions(NamedTuple):
     at_text: str = ""
     """The `--at` argument as it was typed.
 
-    The text is kept because a relative time, such as an hour ago, gives a different `at_ms` in each run.
+    The text is used to recognize a repeated command, which may continue the existing restore plan. `at_ms` cannot show
+    that, because a relative time, such as an hour ago, gives a different value in each run.
     """
     point: int | None = None
     """The number of the backup point to restore. This is the only way to select an incomplete point, in which some
@@ -158,12 +159,12 @@ class Planner:
         """Returns the number of the backup point that has the records to restore for `plan`, or None if no such point
         is left.
 
-        Normally this is `plan.point`. But nodes are restored one by one, and the first ones may already be running.
-        They may have deleted `plan.point` as expired. The restore began by appending a copy of that point to the
-        backup, and the result is then the number of the copy.
+        Normally this is `plan.point`. But nodes are restored one by one. The first nodes may already be running, and
+        may have deleted `plan.point` as expired. For that case there is a copy: the restore of the first node appended
+        a copy of `plan.point` to the backup. The result is then the number of the copy.
 
-        The copy expires only after the cluster has written a newer complete point. The cluster cannot write one while
-        any partition still waits for its node to be restored.
+        The copy lasts as long as it is needed. It expires only after the cluster has written a newer point with current
+        data for all partitions. That is impossible while a partition still waits for its node to be restored.
         """
         latest = self._latest
         if plan.point >= latest.oldest:

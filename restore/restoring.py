@@ -83,8 +83,9 @@ def restore(
     call continues the restore.
 
     `fork_store` is given for a fork, which is an independent copy of the cluster. The fork will write its own backup to
-    `fork_store`. If `is_encrypted` is set, the restore writes an encrypted backup id there. Then, if the fork is
-    started without the encryption secret, it cannot upload its records unencrypted.
+    `fork_store`. If `is_encrypted` is set, the restore writes an encrypted `backup-id` object to that store. This
+    protects a fork that is started without the encryption secret by mistake: the fork cannot read the object, and so
+    does not upload its records unencrypted.
     """
     directories = [NodeDirectories(config, files) for config, files in nodes]
     planner = None

@@ -18,9 +18,11 @@ from restore.plan import SCHEMA_ID_GAP
 def raised_ids(records: Iterable[Record], earlier: Mapping[str, int]) -> dict[str, int]:
     """Returns the schema id above which the restored registry may assign new ids, for each schema context.
 
-    This is the highest known id plus SCHEMA_ID_GAP. Known ids come from `records`, which are the records of the
-    registry's topic in any order. Known ids also come from `earlier`, which is this function's result in the previous
-    restore. `earlier` is needed because the records written by that restore may not have reached the backup.
+    The result is the highest known id plus SCHEMA_ID_GAP. Known ids come from two sources:
+
+    - `records` are the records of the registry's topic, in any order.
+    - `earlier` is this function's result in the previous restore. That restore wrote its result to the registry's
+      topic, but the cluster may have been lost again before those records reached the backup.
     """
     state = State(Config())
     for record in records:

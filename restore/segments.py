@@ -23,8 +23,8 @@ _COPY_BYTES: Final = 1 << 20
 _SEGMENTS_PER_RETENTION_MAX: Final = 1000
 """The most segments to create for the records of one retention period.
 
-A restore splits a log into segments by `segment.ms`. With a tiny `segment.ms`, that could give far more segments than
-the original log had, since compaction merges small segments.
+A restore splits a log into segments by `segment.ms`. If `segment.ms` is tiny, that gives a huge number of segments. The
+original log may have had far fewer, because compaction merges small segments.
 """
 
 

@@ -8,15 +8,15 @@ A fork (an independent copy of the cluster) must not depend on remote segments, 
 them. So restoring a fork downloads the segments, and the fork's topics are no longer tiered.
 
 The remote segments are still there at restore time, because a cluster deletes a segment only after the last backup
-point that needs it has expired. The cluster decides that by comparing times. Times are misleading after an earlier
-point was restored, a restore was undone, or the clock went back by over a minute. After such an event, no segment is
-deleted until every point from before the event has expired.
+point that needs it has expired. To find that point, the cluster compares times. Three events make these times
+misleading: an earlier point was restored, a restore was undone, or the clock went back by over a minute. After such an
+event, no segment is deleted until every point from before the event has expired.
 
 Segments that the original cluster uploaded after the restored point stay in the bucket unused.
 
 In an incomplete backup point, some partitions have older data than the rest, and `__remote_log_metadata` may be one of
-them. The point then does not know the newest remote segments. If their records were already deleted from the local log,
-they are reported as damage.
+them. The point then does not know the newest remote segments. If the backup lacks their records too, because the local
+log had already deleted them, those records are reported as damage.
 """
 
 from __future__ import annotations

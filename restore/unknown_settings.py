@@ -14,7 +14,8 @@ def describe_retention_risk(image: MetadataImage, config: NodeConfig) -> str | N
     """Returns a warning that this node's default retention may delete restored records, or None if there is no such
     risk.
 
-    This is for backup points that lack the original nodes' settings.
+    Call this if the backup point lacks the original nodes' settings. The original default retention is then unknown,
+    and may have been longer than this node's.
     """
     stored = image.configs.of_cluster()
     if not config.is_broker or config.log_retention_ms < 0 or RETENTION_MS in stored or READ_ONLY in stored:

@@ -10,8 +10,8 @@ Two things are checked:
 A running cluster may expire points during the check. That is not reported as damage. If the chosen point (by default
 the newest) expires, `verify` raises PointExpiredError, and the command starts over, at most twice.
 
-Only one full point and the points that build on it are in memory at a time. With 720 simulated points and 385,000
-ranges of batches, planning the reads took 215 MB.
+Only one full point and the points that build on it are in memory at a time. For example, in a simulated backup with 720
+points and 385,000 ranges of batches, planning the read requests took 215 MB of memory.
 """
 
 from __future__ import annotations
@@ -127,7 +127,8 @@ class _Verifier:
 
     def _runs(self) -> list[range]:
         """Splits the backup's point numbers into runs, oldest first. Each run is a full point and the incremental
-        points that follow it. An unreadable point may be in no run."""
+        points that follow it. An unreadable point is left out, unless it lies within the run of a later, readable
+        point."""
         runs, number = [], self._latest.number
         while number >= self._latest.oldest:
             point = self._point_or_problem(number)

@@ -14,10 +14,11 @@ How the log survives a crash:
 - Appends stop before the disk is full, so that metadata and checkpoints can still be written (disk_space.py).
 - A failed sync is never tried again: the directory stays offline until the node restarts. Recovery then writes the
   unsynced data again, and reads it back from the disk (rewrite.py).
-- New files and renames are durable with the next flush of their directory, and so is the file with a new log's topic
-  id. So a log that has records but no topic id was never flushed before an unclean shutdown. It is renamed as stray, as
-  in Kafka.
-- Checkpoints are written under a temporary name, synced and renamed. They are never newer than the log.
+- New files and renames become durable with the next flush of their directory. A new log's first flush also syncs the
+  file with its topic id. So if a log has records but no topic id, the node crashed before that first flush. Such a log
+  is renamed as stray, as in Kafka.
+- Checkpoints are written under a temporary name, synced and renamed. A checkpointed offset is never ahead of the log on
+  disk.
 - A clean shutdown flushes and closes all logs, writes the checkpoints, then `.kafka_cleanshutdown`. The next start
   removes that mark before it touches a log.
 - After an unclean shutdown, recovery reads every log from its recovery point, checks the batches, truncates after the

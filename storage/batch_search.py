@@ -45,7 +45,7 @@ def find_batch(file: File, position: int, end: int, offset: int, wait: bool, nam
     Returns None if there is none.
 
     If `wait` is False, raises BlockingIOError instead of waiting for the disk. Raises ApiError(CORRUPT_MESSAGE) if a
-    batch's length does not lead to another batch. `name` identifies the file in that error.
+    batch is incomplete or has an invalid header. `name` identifies the file in that error.
     """
     while position < end:
         size = min(_SEARCH_BYTES, end - position)

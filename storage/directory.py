@@ -377,11 +377,11 @@ class LogDirectories:
         return jobs
 
     def _load_manifest(self, directory: LogDirectory) -> None:
-        """Reads the directory's saved list of segments (the manifest), and omits the segments that were deleted on
-        purpose.
+        """Reads the directory's saved list of segments (the manifest). Segments that the node was deleting when it
+        crashed are dropped from the list, so that they do not seem lost.
 
-        Call this before loading the logs. Loading removes the `.deleted` files, which show that a deletion was
-        deliberate.
+        These segments are recognized by their `.deleted` files. Loading the logs removes those files, so call this
+        first.
         """
         epoch, stored = read_manifest(self._files, directory.path)
         for name, manifest in stored.items() if epoch == directory.broker_epoch != NO_EPOCH else ():
@@ -661,10 +661,10 @@ class LogDirectories:
                 self._note_if_foreign(original)
 
     def free_name(self, future: Log) -> None:
-        """Frees the folder name `<topic>-<partition>` in the log directory of a future log (KIP-113). The future log is
-        renamed to that name when the partition's move between log directories ends.
+        """Makes sure that a future log (KIP-113) can be renamed to `<topic>-<partition>` in its log directory. That
+        rename is the last step of moving a partition between log directories.
 
-        Raises ForeignFolderError if a user's folder has that name.
+        An empty folder with that name is removed. Raises ForeignFolderError if the folder holds a user's files.
         """
         directory = self.of(future)
         path = directory.file(log_name(future.topic_partition))
@@ -679,7 +679,8 @@ class LogDirectories:
             raise storage_error(directory.path, e, f"reading {path}") from e
 
     def rename_for_future(self, topic_partition: TopicPartition) -> Callable[[], None]:
-        """Renames a partition's current log, so that its caught-up future log can take the name (KIP-113).
+        """Begins to replace a partition's log with its future log (KIP-113), once the future log has caught up. This
+        first step renames the current log's folder to `...-delete`.
 
         The renamed log stays readable, but must not be appended to. Returns a job that syncs the rename. Afterwards
         call `replace_with_future`, or `keep_current` to undo the rename. A crash at any point leaves exactly one
@@ -733,8 +734,8 @@ class LogDirectories:
         return [self._checkpoint(directory) for directory in changed]
 
     def begin_copy(self, log: Log, now_ms: int) -> Callable[[], Log]:
-        """Returns a job that creates an empty log, called the copy. The caller fills the copy, which then replaces
-        `log`.
+        """Returns a job that creates an empty log, into which the caller can copy the partition again from another
+        replica. This copy is meant to replace `log`.
 
         Call `adopt_copy` or `discard_copy` afterwards. Until then no checkpoint lists the copy, and a restart deletes
         the copy.
@@ -854,9 +855,9 @@ class LogDirectories:
         Returns a job that writes the lowered values to the checkpoints. Run it before `log.truncate_to(offset)`.
         Returns None if the checkpointed values are already low enough.
 
-        The values are also lowered in memory right away, because all logs of a directory share the checkpoint files.
-        Another log may have those files rewritten before this log is truncated, and that write must not bring the old
-        values back.
+        The values are lowered in memory right away too. All logs of a directory share the checkpoint files, which are
+        written from the values in memory. So a checkpoint written for another log, before this truncation, would
+        otherwise bring the old values back.
         """
         directory = self.of(log)
         point = log.truncation_point(offset)

@@ -55,10 +55,10 @@ class DiskTimer:
         """
 
     def time_write(self, write: Callable[[], T]) -> T:
-        """Runs `write`, and tracks how long it has been running.
+        """Runs `write`, and records its start time so that a write that hangs can be noticed.
 
-        If `write` makes timed syncs, the timer restarts at each sync. So a job with many quick syncs does not look like
-        one call that hangs.
+        `write` may make several syncs, which are timed too. The start time is reset at each of them, so a job with many
+        quick syncs does not look like one call that hangs.
         """
         thread = get_ident()
         is_nested = thread in self._started_s
@@ -89,8 +89,9 @@ class DiskTimer:
     def describe(self, responsive_s: float) -> DiskHealth:
         """Returns the disk's current latency figures.
 
-        `responsive_s` is the time since the process last stalled. A running sync or write is never reported as older
-        than that. Otherwise a process that was paused would mistake the pause for a hung disk.
+        If the whole process is paused during a sync or write, that call seems to take very long, although the disk is
+        fine. So the caller passes the time since the process last stalled as `responsive_s`. A running call is never
+        reported as older than that.
         """
         started, syncs = self._started_s.copy(), self._syncs.copy()
         now_s = self._monotonic()
@@ -117,7 +118,7 @@ def with_timers(files: Files, timers: Mapping[str, DiskTimer]) -> Files:
 def unwrap_timed_file(file: File | None) -> tuple[DiskFile, DiskTimer] | None:
     """Returns the `DiskFile` and the timer inside a file from `with_timers`, so that the caller can sync it directly.
 
-    Returns None for any other kind of file, whose `sync` may do more than one timed system call.
+    Returns None for any other kind of file. Its `sync` method may do additional work, which a direct sync would skip.
     """
     timed: object = file
     if type(timed) is _TimedFile and type(timed.file) is DiskFile:

@@ -15,9 +15,9 @@ If a sync fails, the log directory goes offline. The sync is never retried, beca
 unwritten pages, and would then report success. After a recovery, the first job may also have to read the recovered data
 back (rewrite.py).
 
-The job also writes the indexes of newly rolled segments, because that would take too long on the event loop. The owner
-may want to truncate or delete such a segment while the job runs. It then first excludes the segment from the job, so
-that the job cannot overwrite newer index files with stale ones.
+The job also writes the indexes of newly rolled segments, because that would take too long on the event loop. Meanwhile
+the log's owner may want to truncate or delete one of these segments. The owner must first remove the segment from the
+job. Otherwise the job could overwrite newer index files with stale ones.
 """
 
 from __future__ import annotations
@@ -166,9 +166,11 @@ class FlushJob:
 
     @contextmanager
     def _rewriting(self) -> Iterator[None]:
-        """A context manager that turns a full disk into a transient error.
+        """A context manager that raises a disk-full error as TransientStorageError, so that the log directory stays
+        online.
 
-        Use it only around writes of files that the next flush can write again from memory.
+        Use it only around writes of files whose content is still in memory, so that the next flush can write them
+        again.
         """
         try:
             yield
@@ -314,10 +316,10 @@ class UnsyncedChanges:
             self._leader_epochs.dirty = True
 
     def take_over_epochs(self) -> None:
-        """Stops a discarded flush job from writing the leader epoch checkpoint. A job is discarded when the log removes
-        data that the job is syncing.
+        """Stops a discarded flush job from writing the leader epoch checkpoint.
 
-        The job may still be running, and would overwrite newer epochs with its outdated ones.
+        When the log removes data that a flush job is syncing, it discards the job (`discard_flush`). But the job may
+        keep running on its thread, and could then overwrite a newer checkpoint with outdated epochs.
         """
         job = None if self._discarded is None else self._discarded()
         if job is not None:

@@ -77,10 +77,11 @@ def find_short_swaps(files: ReadableFiles, directory: str, finished: Sequence[st
 
     Such a `.swap` segment ends at a lower offset than the intact segment that it would replace.
 
-    There are two causes. First, a running node may have been copied twice into the same folder. The `.swap` file is
-    then from the first copy, and compaction has since merged newer records into the segment. Second, a crash may have
-    interrupted a swap, and the segment then still has all its records. In both cases, discarding the `.swap` file loses
-    nothing.
+    Discarding the `.swap` file loses nothing, whichever of these two causes applies:
+
+    - A running node was copied twice into the same folder. The `.swap` file is from the first copy, and compaction has
+      since merged newer records into the segment.
+    - A crash interrupted a swap. The segment then still has all its records.
     """
     short = {name[:20] for name in finished if name.endswith(LOG + SWAP) and _is_short(files, directory, name)}
     return [name for name in finished if name[:20] in short]
@@ -139,9 +140,9 @@ def tidy(files: Files, directory: str, names: list[str]) -> list[str]:
 def remove_cleaned(files: Files, directory: str) -> None:
     """Removes the `.cleaned` files that an unfinished compaction pass has left in an open log's folder.
 
-    These files must be gone before the next pass swaps in its segments. Otherwise a crash during that swap would be
-    handled wrongly: at startup, a `.cleaned` file causes all `.swap` files with later offsets to be discarded as
-    unfinished.
+    These files must be gone before the next pass swaps in its segments. Suppose that one file remains, and the node
+    crashes during that swap. The next start would take the old file as a sign that the new pass was unfinished, and
+    would wrongly discard all `.swap` files with later offsets.
     """
     with suppress(FileNotFoundError):  # The log has been deleted, or is on its way to another name.
         for name in leftovers_among(files, directory, files.list_dir(directory)):

@@ -32,13 +32,14 @@ class LogConfig(msgspec.Struct, frozen=True, kw_only=True):
     is_tiered: bool = False
     """Whether remote.storage.enable is set. The oldest segments may then be in remote storage only.
 
-    The leader uses the log start offset and the leader epochs to find the remote segments. The leader deletes every
-    remote segment that lies before the log start offset or before the first epoch.
+    A tiered log's start offset and leader epochs must be changed with care. The leader uses them to find the remote
+    segments, and deletes every remote segment that lies before the log start offset or before the first epoch.
     """
     has_remote_store: bool = False
     """Whether this node can use remote storage.
 
-    Without remote storage, a tiered log must neither advance its log start offset nor drop leader epochs or segments.
+    A node that cannot use remote storage may still host a tiered log. That log must then keep its log start offset, its
+    leader epochs and all its segments.
     """
     local_retention_bytes: int = -1
     local_retention_ms: int = 604_800_000

@@ -491,11 +491,12 @@ class LogLoader:
     def _sync_roll_at(self, recovery_point: int, segments: list[Segment]) -> None:
         """Syncs the log's folder if the previous process may have died between a segment roll and the next flush.
 
-        The new segment's file name may then not be on disk yet. But the next saved list of segments (the manifest) will
-        show the previous segment as closed, which is only correct once that name is on disk.
+        In that case, the new segment's file name may not be on disk yet, and a power failure would make the previous
+        segment active again. But this node is about to list the previous segment as closed in its saved list of
+        segments (the manifest). The sync makes sure that the segment stays closed.
 
-        This case is recognized by two signs together: a segment begins at the recovery point, and the current manifest
-        does not show the previous segment as closed.
+        The sync is needed if a segment begins at the recovery point, and the manifest does not list the previous
+        segment as closed yet.
         """
         rolled = {each.base_offset for each, following in pairwise(segments) if following.base_offset == recovery_point}
         if self._is_partition and rolled - dict(self._manifest.sizes).keys():

@@ -110,8 +110,8 @@ def remote_end_offset(files: Files, directory: str) -> int | None:
 def rebuild_leader_epochs(epochs: LeaderEpochs, segments: Sequence[Segment], epoch_max: int = 2**31) -> None:
     """Rebuilds the leader epochs from the headers of all batches, ignoring epochs above `epoch_max`.
 
-    If the log has any data, the epochs are marked as changed even if none were found. The leader epoch checkpoint is
-    then written, and the next start need not repeat the scan.
+    The batches may have no epochs at all. The result is still marked as changed, unless the log is empty. The next
+    flush then writes the leader epoch checkpoint, so the next start need not repeat the scan.
     """
     epochs.clear()
     for segment in segments:

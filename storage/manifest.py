@@ -63,8 +63,12 @@ class LogManifest(msgspec.Struct, frozen=True, array_like=True, gc=False):
     lost_start: LostStart | None = None
     producers_gap_end: int = 0
     confirmed_producers: Mapping[int, int] = {}
-    """A saved copy of `ProducerState.confirmed_offsets`. It maps a producer id to the last offset of the producer's
-    latest batch, if another replica has confirmed that no later batch exists."""
+    """The producers whose last batch in this log is confirmed to be their latest one. Maps each producer id to that
+    batch's last offset.
+
+    An offset gap after a producer's last batch could hide a later batch, and only another replica can rule that out.
+    This is a saved copy of `ProducerState.confirmed_offsets`.
+    """
     tombstones_due_ms: int | None = None
     """When the last tombstone in the compacted part of the log expires; 0 if there is none, and None if unknown."""
 

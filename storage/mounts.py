@@ -42,8 +42,9 @@ def is_other_file(first_id: str | None, second_id: str | None) -> bool:
 def _superblock_id(device: int) -> str | None:
     """Returns an id of the device's current ext4 or XFS mount, or None for other file systems.
 
-    The id is the inode number of the sysfs folder that each such mount creates. Unlike a mount id, this number does not
-    change when a container or systemd makes a new bind mount for each start.
+    Mounting such a file system creates a folder in sysfs, and the id is that folder's inode number. A mount id would be
+    less useful: a container or systemd may make a new bind mount at each start of the node. That changes the mount id,
+    although the page cache is still the same.
     """
     for kind in ("ext4", "xfs"):
         with suppress(OSError):

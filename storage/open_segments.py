@@ -64,8 +64,8 @@ class OpenSegments:
     def is_scarce(self) -> bool:
         """Whether the limit on open segment files is reached, so that opening one file closes another.
 
-        Readers should then avoid keeping a file open, for example until a client has received its data. Such a file
-        would be open in addition to the files that the limit allows.
+        A reader should then release a segment's file quickly, and not hold it until a client has received the data. A
+        file that a reader holds stays open even after its segment has closed it, and so would exceed the limit.
         """
         return len(self._active) >= self._active_max or len(self._segments) >= self._segments_max < SEALED_MAX
 

@@ -313,7 +313,8 @@ class ReadableLog:
     def check_batches(self, found: LogSlice, data: Buffer) -> None:
         """Verifies the batches that were read from a slice, and raises HoleError if they are damaged.
 
-        Code inside the node calls this after reading a log, because such code cannot skip damaged batches.
+        This is for readers inside the node, such as a coordinator that loads its state. They need every batch, and so
+        must stop at a damaged one.
         """
         segment = found.segments[found.number]
         is_whole = found.position + len(data) >= segment.size
@@ -349,8 +350,9 @@ class ReadableLog:
     def _find_segments_with_aborts(self, segments: Sequence[Segment]) -> Sequence[Segment]:
         """Returns the segments that have aborted transactions, from a cache if possible.
 
-        A transaction's marker may be in any later segment, so without this list each read would have to visit all later
-        segments.
+        An aborted transaction is indexed in the segment with its abort marker, which can be any segment after its
+        records. A read must therefore search all later segments. This list lets it skip those without aborted
+        transactions.
         """
         version = self._open_segments.aborts_version
         known_segments, known_version, found = self._with_aborts

@@ -83,8 +83,8 @@ class CheckBudget:
 AFTER_FAILED_SYNC: Final = CheckBudget(UNLIMITED, may_have_failed_sync=True)
 """An unlimited budget: after a crash, all recovered data is read back to verify that it is on the disk.
 
-This is the safe default. A smaller budget is used only if the node's previous run has left its run state file, which
-shows that no disk has failed.
+This is the safe default, because a sync may have failed before the crash. A smaller budget is used only if the node's
+run state file (broker/node/run_state.py) still exists. A node removes that file when a disk fails.
 """
 
 
@@ -92,8 +92,8 @@ def choose_check_budget(files: Files, log_dir: str) -> CheckBudget:
     """Returns how much data a starting node may read back in a log directory, to verify that the data found by crash
     recovery is on the disk.
 
-    There is no limit if the run state file (broker/node/run_state.py) is missing, because a node removes that file when
-    a disk fails.
+    After a disk failure, all recovered data must be verified, so the budget is unlimited. A node records such a failure
+    by removing its run state file (broker/node/run_state.py). So the budget is limited only if that file still exists.
     """
     return CheckBudget(START_CHECK_BYTES) if files.exists(f"{log_dir}/{RUN_STATE}") else AFTER_FAILED_SYNC
 
@@ -159,8 +159,8 @@ class RewrittenData:
     def rewrite_batches(self, segment: Segment, position: int, data: Buffer) -> None:
         """Writes recovered batches again in place, and remembers their checksum.
 
-        `data` must be the bytes that the caller has read and checked, because the page cache may have dropped them by
-        the time of a second read.
+        `data` must be the very bytes that the caller has read and checked. Do not read them again: the page cache may
+        have dropped them meanwhile, and the disk may have different bytes.
         """
         if not segment.rewritten:
             self._segments.append(segment)
@@ -244,7 +244,8 @@ class RewrittenData:
     def _repeat_writes(self, small_files: Iterable[str]) -> None:
         """Repeats the writes of recovered data that failed on a full disk. The data is taken from the page cache.
 
-        If the cached data has changed meanwhile, the caller's checksum comparison notices that afterwards.
+        The page cache may no longer have the original data. The caller detects that afterwards, when it compares the
+        checksums.
         """
         for path in small_files:
             with suppress(FileNotFoundError):

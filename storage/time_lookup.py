@@ -70,7 +70,8 @@ def largest_in_batch(batch: RecordBatch, start_offset: int, max_decompressed_byt
 def largest_from(segments: Sequence[Segment], start_offset: int, max_decompressed_bytes: int) -> int:
     """Returns the largest timestamp of the records from `start_offset` on.
 
-    A segment's batches are read only if the segment's largest timestamp belongs to a record before `start_offset`.
+    Normally the time indexes have the answer. But a segment's largest timestamp may belong to a record before
+    `start_offset`, and only then are its batches read.
     """
     largest = NO_TIMESTAMP
     for segment, following in zip(segments, [*segments[1:], None], strict=True):

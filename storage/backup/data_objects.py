@@ -25,7 +25,8 @@ from storage.backup.points import Range
 RANGE_BYTES_MAX: Final = 8 << 20
 """The target size of one partition's range of batches in a data object.
 
-A range can exceed this size by one batch, or by the distance between two entries of the offset index.
+A range can be somewhat larger, because it is split only at a batch that the segment's offset index lists. The excess is
+about one batch, or the distance between two index entries.
 """
 OBJECT_BYTES_MAX: Final = 64 << 20
 """The target size of a data object, which is a file of record batches in the backup. The last range of batches in an

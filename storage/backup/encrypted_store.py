@@ -51,7 +51,8 @@ than an unencrypted one.
 class EncryptedStore:
     """Wraps an object store, encrypting objects on write and decrypting them on read.
 
-    Positions and sizes refer to the plaintext. Nothing is cached, because the underlying store may be swapped.
+    Positions and sizes refer to the plaintext. Nothing is cached, because someone may replace the contents of the
+    wrapped store between two calls.
     """
 
     def __init__(self, store: ObjectStore, secret: BackupSecret) -> None:

@@ -131,10 +131,11 @@ class ClockStep(msgspec.Struct, frozen=True, array_like=True):
     before_ms: int
     after_ms: int
     end: int = 0
-    """The number of the first backup point after the clock jumped forward again, or 0 if it has not. `end_ms` is the
-    time of that point.
+    """The number of the first backup point that was written after the clock corrected this backward jump, or 0 if there
+    was no correction. `end_ms` is the time of that point.
 
-    A forward jump shows that the backward jump was the error: the clock was behind between the two jumps.
+    For example, the clock jumps from 15:00 back to 10:00, and later forward past 15:00. The points between the two
+    jumps were then written while the clock was behind.
     """
     end_ms: int = 0
 
@@ -160,9 +161,10 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     """The time of the full backup point on which this point builds (`base`). The value is 0 in a full point, and in
     points from older releases.
 
-    A backup can move to another store, and keeps its point numbers, generation and secret there. So two stores can hold
-    different points with the same number, and someone may mix their files. Only this field reveals such a mix-up: the
-    value then differs from the time that the full point itself stores.
+    This field detects that the files of two stores were mixed. When a backup moves to another store, it keeps its point
+    numbers, generation and secret. So both stores can have a point 7, with different contents. If point 8 from one
+    store is combined with the full point 7 from the other, the only sign is that this value differs from the time in
+    point 7.
     """
     oldest: int = FIRST_NUMBER
     """The number of the oldest backup point that can be restored, which is always a full point.
@@ -176,8 +178,8 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     clock_steps: tuple[ClockStep, ...] = ()
     cluster_id: str
     generation: str
-    """Identifies the lifetime of the cluster that writes the backup. It is the cluster id at first, and each restore
-    replaces it with a new id.
+    """Identifies the cluster that writes the backup, and distinguishes a restored cluster from its original. The value
+    starts as the cluster id, and each restore replaces it with a new id.
     """
     generation_start: int
     """The number of the first backup point of this generation. Each restore begins a new generation.
@@ -189,8 +191,8 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     none.
 
     For example, a backup ends at point 9, and someone restores point 5. The restore writes point 10, which continues
-    point 5 and lacks the changes of points 6 to 9. The value is then 10. The value is also set when a cluster takes its
-    backup back from another cluster.
+    point 5 and lacks the changes of points 6 to 9. The value is then 10. The history also diverges when another cluster
+    has been writing to the backup, and the original cluster takes over again.
     """
     metadata_key: str
     metadata_digest: bytes = b""
@@ -211,8 +213,8 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     next_producer_id: int = 0
     """The next unallocated producer id.
 
-    This field and `highest_leader_epoch` can be newer than the backup's copy of the cluster metadata. That copy is not
-    uploaded again if only these two values have changed.
+    The backup's copy of the cluster metadata also has this value and `highest_leader_epoch`, but may have older ones.
+    To save uploads, that copy is not renewed when only these two values change.
     """
     is_clean_stop: bool = False
     """Whether the leaders of all partitions have stopped, and this backup point has all records of those partitions."""
@@ -221,15 +223,16 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     current state.
     """
     last_complete: int = 0
-    """The number of the latest backup point in which every partition's leader reported a current state.
+    """The number of the latest complete backup point, or 0 if there is none. It may be this point's own number.
 
-    It may be this point's own number, and is 0 if there is no such point.
+    A point is complete if the leaders of all partitions reported their current state for it.
     """
     deleted_through: int = -1
-    """Says which of the backup's data objects may still contain records that the cluster has deleted: those whose key
-    has a number up to this value. Objects that are no longer in use do not count.
+    """The highest number of a data object that may still contain records that the cluster has deleted. An object's
+    number is part of its key. Objects that the backup no longer uses do not count.
 
-    The value is 0 if no object contains deleted records, and -1 if unknown. Only the backup's writer uses this field.
+    The value is 0 if no object contains deleted records, and -1 if unknown. The broker that writes the backup uses it
+    to find the objects that it must rewrite without those records.
     """
     erased_ms: int = 0
     """When the backup's writer last began to rewrite the data objects that hold deleted records."""
@@ -240,8 +243,8 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     restored.
     """
     backup_id: Uuid | None = None
-    """A copy of the id in the store's `backup-id` object. If that object is lost, this copy shows that the store is
-    still the same.
+    """A copy of the random id in the store's `backup-id` object. Brokers use that id to check that they still see the
+    same store. If the object is lost, they take the id from this field.
     """
     settings: tuple[BrokerSettings, ...] = ()
     """The settings of each registered broker. Older releases store none."""

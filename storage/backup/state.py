@@ -53,8 +53,8 @@ def repeated_point(state: BackupState, oldest: int) -> Point:
 def incremental_point(before: BackupState, state: BackupState, only: Iterable[PartitionKey] | None = None) -> Point:
     """Returns the incremental backup point that contains the changes from `before` to `state`.
 
-    `only` limits the comparison to the given partitions. Both states must then have the same set of partitions, and may
-    differ only in the given ones.
+    To save time, pass the partitions that may have changed as `only`. All other partitions must be equal in both
+    states, and no partition may have been added or removed.
     """
     changed = tuple(
         _difference(old, partition)

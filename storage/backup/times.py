@@ -28,8 +28,10 @@ much, the new point simply gets the previous point's time.
 """
 STEPS_MAX: Final = 100
 SAME_STEP_MS: Final = 3_600_000
-"""The tolerance within which two backward clock jumps count as equal in size, and so as caused by the same wrong clock.
-A tolerance is needed because each measured size includes the interval between two backup points.
+"""How much two backward jumps of the clock may differ in size, and still be blamed on the same wrong clock.
+
+A jump's size is measured between the times of two consecutive backup points. Some real time also passes between these
+points, so two measurements of the same clock error are never exactly equal.
 """
 
 
@@ -65,10 +67,11 @@ def dates_order_points(latest: PointHeader, tolerance_ms: int) -> bool:
 
 
 def _valid_steps(steps: Sequence[ClockStep]) -> list[ClockStep]:
-    """Returns `steps`, with `end` cleared where the clock's forward jump has turned out to be wrong.
+    """Returns the clock's backward jumps (`steps`), without the corrections that turned out to be wrong.
 
-    A step's `end` says that the clock jumped back and later forward again. If the clock then jumped back once more by
-    about the same amount, the forward jump was an error too, and no correction.
+    Suppose that the clock jumps back by five hours, and later forward again. The forward jump looks like a correction,
+    and is stored as the step's `end`. If the clock then jumps back by about five hours once more, the forward jump was
+    an error too. This function then clears `end`.
     """
     valid: list[ClockStep] = []
     later = None

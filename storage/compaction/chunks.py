@@ -59,9 +59,9 @@ def read_chunks(
     """Yields a segment in chunks from `position` on, where a batch must start. Raises CorruptLogError if the segment
     ends within a batch.
 
-    A batch that does not fit in `buffer` is read into newly allocated memory. If the batch claims to be larger than
-    `batch_bytes_max`, its length may be damaged. But the batch may also be intact, and date from a time when the limit
-    was higher. So its checksum is verified before the memory is allocated.
+    A batch that does not fit in `buffer` is read into newly allocated memory. A length above `batch_bytes_max` has two
+    possible causes: the length field is damaged, or the batch was written when the limit was higher. So the checksum of
+    such a batch is verified first, and the memory is allocated only if the batch is intact.
     """
     while position < end:
         room = buffer

@@ -111,6 +111,6 @@ class CompactionResult(msgspec.Struct, frozen=True):
     """The offset at which the next compaction pass begins. The log is now compacted below it."""
     stats: CompactionStats
     tombstones_due_ms: int = 0
-    """The time at which the last remaining tombstone expires, after which another compaction pass can remove all
-    tombstones. The value is 0 if no further pass is needed for tombstones.
+    """The time at which the last of the log's remaining tombstones expires. The cleaner then runs another pass, which
+    can remove them all. The value is 0 if no further pass is needed for tombstones.
     """

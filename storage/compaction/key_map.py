@@ -2,9 +2,9 @@
 
     | hash of the key, 16 bytes | offset int64 |   24 bytes per entry; an all-zero hash marks an empty slot
 
-It is an open-addressing table in one flat buffer. Two keys with the same hash would be treated as one, but with 128
-bits and a secret per map, a collision neither occurs nor can be forced. The map fills up at the same record as Kafka's
-SkimpyOffsetMap of the same size.
+It is an open-addressing table in one flat buffer. Two keys with the same hash would be treated as one. But the hash has
+128 bits, so that does not happen by chance. Each map also hashes with its own secret, so a client cannot construct such
+keys. The map fills up at the same record as Kafka's SkimpyOffsetMap of the same size.
 
 KeyMap is pure Python. The equivalent CompiledKeyMap is used if the C extension is available.
 """

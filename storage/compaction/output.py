@@ -98,9 +98,10 @@ class CleanedSegment:
         return self._buffer[self._used :]
 
     def places(self) -> memoryview:
-        """Returns the array for describing the batches that are written into `room()`.
+        """Returns the array in which the caller describes each batch that it has written into the free buffer space
+        from `room()`.
 
-        The caller stores three numbers for each batch: its size, last offset and largest timestamp.
+        Each batch takes three numbers: its size, last offset and largest timestamp.
         """
         return self._places_view[_PLACE_NUMBERS * self._places_count :]
 

@@ -29,8 +29,8 @@ class TransactionTracker:
         Aborted transactions count too.
         """
         self.still_aborted: list[AbortedTransaction] = []
-        """The aborted transactions that need an entry in the new transaction index, because the scan has seen some of
-        their batches. The caller empties this list for each new segment.
+        """The aborted transactions that still have batches in the log, and so need an entry in the cleaned segment's
+        transaction index. The caller empties this list whenever it begins a new cleaned segment.
         """
 
     def is_aborted(self, batch: RecordBatch) -> bool:

@@ -1,8 +1,8 @@
 """Scans a segment for its valid batches and the damaged ranges between them.
 
 A normal reader stops at a damaged batch. This scanner continues, to find further problems and to distinguish lost
-records from a torn write. It finds the next valid batch by the damaged one's length or, if that is damaged too, by
-searching for a batch with a matching CRC.
+records from a torn write. To find the next valid batch, it follows the length field of the damaged batch. If the length
+is damaged too, it searches for a batch with a matching CRC.
 
 The CRC covers neither the base offset nor the leader epoch. If damage has increased one of these fields, it looks like
 a compaction gap or a leader election. Only the next batch reveals the damage.
@@ -221,9 +221,9 @@ class BatchChain:
     def _next_chunk_bytes(self, start: int) -> int:
         """Returns how many bytes to read next.
 
-        The file is read in chunks, and a batch that crosses the end of a chunk has to be read twice. Batches often have
-        equal sizes. So the chunk size is based on a multiple of the next batch's size, which tends to avoid the second
-        read.
+        The file is read in chunks, and a batch that crosses the end of a chunk has to be read twice. To avoid that,
+        this guesses that the coming batches are all as large as the next one, which is often true. It then picks a size
+        that holds a whole number of such batches, plus one header.
         """
         if 0 <= start <= len(self._chunk) - _PREFIX.size:
             size: int = _PREFIX.unpack_from(self._chunk, start)[1] + LOG_OVERHEAD_BYTES

@@ -24,9 +24,10 @@ from protocol.records.batch import RecordBatch
 
 RANGES_PER_LOG: Final = 64
 RANGE_BYTES_MIN: Final = 128 << 10
-"""The minimum number of log bytes per digest.
+"""The minimum number of log bytes that one digest covers.
 
-A digest has 8 bytes, so this keeps the traffic far below 0.1 % of a log.
+Replicas send each other their digests, of 8 bytes each. With this minimum, that traffic is far below 0.1 % of the log's
+size.
 """
 RANGE_BYTES_MAX: Final = 64 << 20
 """The maximum number of log bytes that one digest covers. If two replicas cannot compare a digest, they have to reread
@@ -126,9 +127,10 @@ class DigestBuilder:
             self.table[slot + 1] += batch.size
 
     def begin_part(self, start_offset: int, end_offset: int) -> DigestBuilder:
-        """Returns a new, empty builder for a part of this builder's offsets.
+        """Returns a new, empty builder for a part of this builder's offset range.
 
-        If reading that part fails halfway, the caller discards the new builder, and this one is unaffected.
+        The caller adds that part's batches to the new builder, and then merges it into this one with `add_part`. If
+        reading the batches fails halfway, the caller discards the new builder, and this one is unaffected.
         """
         return DigestBuilder(max(start_offset, self.start_offset), min(end_offset, self.end_offset), self.shift)
 

@@ -50,8 +50,8 @@ class Verdict(Enum):
     if another replica has a record at every offset of the range.
     """
     REPORT = auto()
-    """The loss is only reported, and only if this replica becomes the leader. The missing offsets lie before the log's
-    start or after its end, so a follower needs no repair beyond normal replication."""
+    """No repair is started. The missing offsets lie before the log's start or after its end, so on a follower, normal
+    replication is enough. If this replica becomes the leader, it reports the loss."""
 
 
 VERDICTS: Final = {

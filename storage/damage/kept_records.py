@@ -95,8 +95,8 @@ def _check_space(log: Log, size: int) -> None:
     """Raises DiskFullError if saving `size` bytes of records as a stray log would take more than half of the free
     space.
 
-    Saving may use part of the disk's reserved space, because local retention cannot free any space until the records
-    are saved.
+    The disk's reserved space counts as free here. Local retention waits until these records are saved, so refusing to
+    save them on a full disk would keep the disk full.
     """
     total, free = log.space.measure()
     if total > 0 and size > free // 2:

@@ -34,8 +34,10 @@ from storage.segment import CLEANED, INDEX, LOG, SUFFIXES, SWAP, TIME_INDEX, TRA
 logger = logging.getLogger(__name__)
 
 _FOLDER_CHARACTERS_MAX: Final = 200
-"""How much of a folder's name goes into the name of a stale segment file that is moved out of this folder. A file name
-has at most 255 characters.
+"""The most characters of a log folder's name that go into a new file name.
+
+When a stale segment file is moved out of a log's folder, the folder's name is added to the file's name. The result must
+fit in 255 characters.
 """
 
 
@@ -118,12 +120,12 @@ class LeftoverSearch:
         return has_changed
 
     def _find_covered_end(self, previous: int, base_offset: int) -> int | None:
-        """Detects a stale segment that compaction has already merged into the segment before it.
+        """Checks whether a segment is stale, because compaction has already merged it into the segment before it.
 
-        `base_offset` and `previous` are the base offsets of the two segments. Returns the end offset of the segment
-        `previous` if the later segment is stale, and otherwise None.
+        `base_offset` identifies the segment to check, and `previous` is the base offset of the segment before it.
+        Returns the end offset of the earlier segment if the later one is stale, and otherwise None.
 
-        It is not enough that the two segments overlap. They also overlap if a bit of an offset has flipped, or if a
+        An overlap of the two segments is not enough proof. They also overlap if a bit of an offset has flipped, or if a
         crash has undone a truncation.
         """
         newest_ms, newest_delta = read_last_entry(self._files, self._path(previous, TIME_INDEX), TIME_INDEX_ENTRY)

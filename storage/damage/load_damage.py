@@ -81,15 +81,17 @@ class DamageSearch:
     def is_gap_a_hole(self, segment: Segment) -> bool:
         """Whether an offset gap after this closed segment is known to come from lost records.
 
-        Such a gap counts as damage even beyond the recovery point, where a crash could otherwise explain it.
+        Beyond the recovery point, missing records are normally blamed on the crash. If this returns True, the gap is
+        treated as damage even there.
         """
         base_offset = segment.base_offset
         return base_offset in self.lost or (base_offset in self._outdated and not segment.is_marked_unsealed())
 
     def mark_lost_segments(self, segments: Sequence[Segment], synced: range, now_ms: int) -> None:
-        """Creates an empty placeholder file for every lost segment.
+        """Creates an empty placeholder file for every segment whose file was lost.
 
-        Segments that the manifest lists but whose files are gone count as lost too, and are added to `lost`.
+        These are the segments in `self.lost`. If the saved list of segments (the manifest) names further segments whose
+        files are gone, they get a placeholder too, and are added to `self.lost`.
         """
         sizes = {each.base_offset: each.size for each in segments}
         manifest = self._manifest or LogManifest()

@@ -189,9 +189,9 @@ class LogVerifier:
         self.report = SegmentReport(holes, [] if holes else check.doubts, is_wrong and not holes, check.aborted)
 
     def _require_readable_disk(self) -> None:
-        """Checks that the disk still works by reading an unrelated file.
+        """Checks that the disk still works after a read error, by reading an unrelated file.
 
-        Raises OSError if that read fails too, which shows that the problem is more than one bad sector.
+        Raises OSError if that file is unreadable too. The problem is then more than one bad sector.
         """
         with suppress(FileNotFoundError):
             open_uncached(self._log.files, f"{self._log.log_dir}/{META_PROPERTIES}").pread(1, 0)

@@ -107,8 +107,8 @@ def accept_lost_end(log: Log, lost: range, now_ms: int) -> None:
     `lost` is the offset range that `find_lost_end` has returned. An empty batch takes up these offsets, so that new
     records get later ones. The producer state is rebuilt from the surviving batches.
 
-    This truncates the log, but unlike other truncations it does not lower the checkpoints first. So if the node crashes
-    halfway, the next start detects the same loss again.
+    This truncates the log. Other truncations first lower the checkpointed offsets, but this one leaves them unchanged,
+    because they are evidence of the loss. If the node crashes halfway, the next start then detects the same loss again.
     """
     assert lost.start <= log.log_end_offset <= lost.stop, (lost, log)
     log_start_offset = log.log_start_offset

@@ -157,8 +157,9 @@ def _is_shortened(
     """Whether the segment file has lost its last batches, according to its indexes or to its previously recorded size
     (`stored_size`).
 
-    An index has no checksum, so one wrong field proves nothing. The last index entry counts as proof only if both the
-    offset and the position (or timestamp) lie beyond the batches in the file.
+    An index entry that points beyond the file's last batch suggests such a loss. But indexes have no checksum, so one
+    field of the entry could simply be damaged. Both fields must therefore point beyond the last batch: the offset, and
+    the position or timestamp.
     """
     prefix = f"{directory}/{file_name(base_offset, '')}"
     path = prefix + LOG

@@ -3,7 +3,7 @@
 The result is one digest for the range, or a hash of each record. This works on any thread.
 
 The caller must check afterwards that the log was not truncated meanwhile. Damaged data must not look like a difference
-between replicas, so a range ends before any segment with damage.
+between replicas. So if a read finds damage, the result covers only the offsets before the damaged segment.
 """
 
 from __future__ import annotations
@@ -49,8 +49,11 @@ class RecordHash(msgspec.Struct, frozen=True, array_like=True, gc=False):
     offset: int
     hash: int
     is_certain: bool
-    """Whether the record's offset is known to be correct. No checksum covers a batch's base offset, so a neighbouring
-    batch has to confirm that offset. Always False for records in old formats, because compaction converts them.
+    """Whether the record's offset is known to be correct.
+
+    No checksum covers a batch's base offset. So the offset counts as correct only if the batch directly follows the
+    previous batch, or directly precedes the next one, without an offset gap. Always False for records in old message
+    formats, because compaction converts them.
     """
 
 

@@ -24,9 +24,11 @@ from storage.segment import CLEANED, Segment
 
 COPIED_BYTES: Final = 1 << 20
 RESERVES_KEPT: Final = 4
-"""The free space that a repair must leave, in multiples of the log directory's reserved bytes.
+"""How much free space a repair must leave on the disk, as a multiple of the space that the log directory reserves for
+emergencies.
 
-People delete segments because the disk is full, and a repair must not fill it again.
+Segments are often missing because someone deleted them from a full disk. Copying them back must not fill the disk
+again.
 """
 
 
@@ -108,8 +110,8 @@ class SegmentCopy:
         other replica could supply.
 
         The file needs invalid bytes at that place, or the next scan would take the missing offsets for an ordinary gap.
-        So the old damaged bytes are copied, or else a batch header with an invalid magic value is written. Zeros are
-        avoided, because another release might serve them to clients, and they crash librdkafka.
+        So the old damaged bytes are copied, or else a batch header with an invalid magic value is written. Zeros would
+        be invalid too. But another release might serve them to clients, and librdkafka crashes on them.
         """
         new = self.new
         position = new.size

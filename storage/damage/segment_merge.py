@@ -29,12 +29,15 @@ from storage.segment import Segment
 
 
 def find_dependent_offsets(log: Log, holes: Sequence[Defect]) -> range:
-    """Returns the range of offsets whose records may depend on a tombstone or transaction marker that was lost in one
-    of the damaged ranges `holes`.
+    """Returns the range of offsets whose records may have been deleted or aborted by a tombstone or transaction marker
+    that is now lost. `holes` are the log's damaged ranges.
 
-    If a hole lies in the uncompacted part of the log, the hole may have held a tombstone for any earlier record. The
-    result then starts at 0. In the compacted part, tombstones have already taken effect, and only markers matter. The
-    result then starts at the earliest transaction that is open at a hole.
+    The range ends with the last hole. Its start depends on where the holes are:
+
+    - A hole in the uncompacted part of the log may have held a tombstone for any earlier record. The range then starts
+      at 0.
+    - In the compacted part, tombstones have already taken effect, so only a lost marker matters. The range then starts
+      with the earliest transaction that is open at a hole.
     """
     end_offset = holes[-1].end_offset if holes else 0
     if end_offset > (log.first_dirty_offset or 0):

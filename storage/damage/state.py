@@ -18,8 +18,8 @@ class LostStart(NamedTuple):
 class DamageState:
     """The missing offsets of one log, and the progress of its repair.
 
-    Only this class's methods and `Log` change the fields. The defaults are class attributes. That saves memory, since
-    nearly all logs keep the defaults.
+    Only this class's methods and `Log` change the fields. Nearly all logs are undamaged and never set a field, so the
+    fields' defaults are class attributes, which need no memory per log.
     """
 
     missing: Defect | None = None
@@ -35,8 +35,8 @@ class DamageState:
     is_being_merged = False
     """Whether a repair has begun to merge another replica's batches into this compacted log."""
     accepted: tuple[Defect, ...] = ()
-    """The lost offset ranges that this log has decided to continue without, since the node started. Only a partition's
-    sole replica does that; see lost_ends.py.
+    """The offset ranges whose records were lost, and without which the log continues anyway. Only losses accepted since
+    the node started are listed. A loss is accepted only if the partition has no other replica; see lost_ends.py.
     """
     _lost_start: LostStart | None = None
     _lost_start_until = 0
@@ -56,8 +56,9 @@ class DamageState:
     def find_missing(self, log_start_offset: int) -> Defect | None:
         """Returns the range of offsets that seems to be missing from the log, or None.
 
-        The range is no longer returned once the log start offset has advanced so far that these offsets no longer
-        matter.
+        The result becomes None once the log start offset has advanced to the end of the range, because the records
+        would have been deleted by then anyway. If the range already lay before the log's start when it was found, any
+        advance is enough.
         """
         return self.missing if log_start_offset < self._missing_until else None
 

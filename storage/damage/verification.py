@@ -29,8 +29,8 @@ from storage.transaction_index import AbortedTransaction
 DOUBTS_MAX: Final = 8
 """The maximum number of offset gaps and suspect leader epochs to report for one segment.
 
-If a segment has more, its batches are probably not damaged. More likely the log was compacted, or the leader epoch
-checkpoint is wrong.
+If a segment has more, none of them is reported. Damaged batches are unlikely to cause that many. More likely the log
+was compacted, or the leader epoch checkpoint is wrong.
 """
 _NEW_TRANSACTIONS: Final = array("q", bytes(16 * 64))
 """A zeroed array in which the C code reports the transactions that begin during one call."""

@@ -3,8 +3,8 @@
 Retention works in two steps. It first advances the log start offset, and then deletes the segments below that offset.
 So the log never offers a reader an offset whose segment is already gone.
 
-Kafka's counterpart is RemoteLogManager.RLMExpirationTask. Unlike this module, Kafka counts the size of overlapping
-segments twice, and keeps failed uploads until retention reaches them.
+Kafka's counterpart is RemoteLogManager.RLMExpirationTask. Kafka differs in two ways: it counts the overlapping part of
+two segments twice toward retention.bytes, and it keeps failed uploads until retention reaches them.
 """
 
 from __future__ import annotations
@@ -93,8 +93,9 @@ def _log_segments(
 def obsolete_segments(partition: RemotePartition, lineage: Lineage, start_offset: int) -> Iterator[RemoteSegment]:
     """Yields the completely uploaded remote segments below the log start offset, oldest first.
 
-    A segment is skipped if its last leader epoch is newer than the log's epoch at `start_offset`. Such a segment may be
-    part of another replica's log.
+    Within one log, leader epochs never decrease. So if a segment below `start_offset` ends with a higher epoch than the
+    log has at `start_offset`, the segment is not from this log. It may be part of another replica's log, and is
+    skipped.
     """
     if not lineage.epochs:
         return

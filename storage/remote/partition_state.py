@@ -213,8 +213,9 @@ class RemotePartition:
         stops once it has passed `limit`.
 
         Only completely uploaded segments count, and those whose id is in `skipped` are ignored. A segment must also
-        match the log's leader epochs (`lineage`) from start to end, because a follower could not start its log at the
-        end of a segment that diverges.
+        have the same leader epochs as the log (`lineage`) at all of its offsets. The reason is that a new follower
+        starts its local log at the end of a remote segment. That is impossible if the segment's last records are not
+        those of the log.
         """
         for segment in self.ending_from(offset):
             if offset > limit or segment.end_offset - self._longest > offset:

@@ -47,8 +47,9 @@ if TYPE_CHECKING:
 INDEX_ENTRIES_MAX: Final = 4096
 """The maximum number of entries cached for one remote index. A larger index is thinned out evenly.
 
-Thinning lets the default cache hold the indexes of about a thousand full segments instead of sixteen. The cost is that
-a search scans up to 256 KB, within a block that the read needs anyway.
+This lets the default cache hold the indexes of about a thousand full segments instead of sixteen. With fewer entries, a
+search has to scan up to 256 KB of batches. But those bytes are in a block of the segment that the read must download
+anyway.
 """
 
 Index: TypeAlias = OffsetIndex | TimeIndex | transaction_index.TransactionIndex
@@ -319,8 +320,8 @@ def _decompress(frame: Buffer, size: int, key: str) -> bytes:
 class CheckStore:
     """A store job that writes, reads and deletes a small object, and tests the encryption keys.
 
-    It raises StoreError on failure. A failed deletion only returns an error message, because uploads and reads work
-    without deletions.
+    The job raises StoreError if it cannot write or read the object, or use the keys. If only the deletion fails, the
+    job returns the error message instead, because uploads and reads still work.
     """
 
     key: str

@@ -16,9 +16,9 @@ from storage.remote.object_store import ObjectStore
 
 _RECHECK_S: Final = 0.5
 _PART_S: Final = 1.0
-"""The target duration, in seconds, of one piece of a rate-limited upload.
+"""How long one piece of a rate-limited upload should take, in seconds.
 
-A part that would take longer at the current rate limit is split into such pieces.
+For example, at a limit of 1 MB/s, a buffer of 8 MB is sent as eight pieces.
 """
 
 
@@ -27,7 +27,8 @@ class UploadPacer:
         self.is_enabled = False
         """Whether uploads sleep to obey the rate limit. This is set only in the child process for object store I/O.
 
-        In a simulation a job runs in one step, so the node limits the rate by pausing between segments instead.
+        In a simulation, an upload runs from start to end in one step, and cannot sleep. There the node limits the rate
+        by pausing between segments.
         """
         self.bytes_per_second = 1 << 62
         self._lock = threading.Lock()
