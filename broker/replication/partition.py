@@ -35,9 +35,10 @@ NO_EPOCH: Final = -1
 NO_LEADER: Final = -1
 NEVER_S: Final = float("-inf")
 DISK_FULL_MAX_BYTES: Final = 0
-"""The special `partition_max_bytes` that a follower sends when its disk is too full for the partition's records. Both
-Kafka and Barnabas leaders still return one batch and the offsets. A Barnabas leader also stops waiting for that
-follower.
+"""The special `partition_max_bytes` that a follower sends when its disk is too full for the partition's records.
+
+A leader still answers such a fetch with one batch and the partition's offsets. A Barnabas leader also tries to remove
+the follower from the ISR at once, so that producers need not wait for it.
 """
 JOIN_WAIT_S: Final = 0.25
 """How long the high watermark waits for a follower outside the ISR, counted from when the follower was last caught up.
@@ -138,10 +139,10 @@ class FollowerState:
         self.last_caught_up_s = max(self.last_caught_up_s, now_s)
 
     def caught_up_s(self, fetch_offset: int) -> float:
-        """Returns the last time at which the follower was caught up with the leader, given that it now fetches from
-        `fetch_offset`.
+        """Returns the last time at which the follower was caught up with the leader, taking a new fetch into account.
 
-        That fetch need not have been recorded yet. `fetch_offset` must be below the leader's log end offset.
+        `fetch_offset` is the offset of the new fetch, and must be below the leader's log end offset. This method works
+        both before and after that fetch has been recorded.
         """
         has_reached = fetch_offset >= self.last_fetch_leader_end_offset
         return max(self.last_caught_up_s, self.last_fetch_s) if has_reached else self.last_caught_up_s
@@ -421,9 +422,8 @@ class Partition:
         """Returns a new ISR to propose, which leaves out `follower` because its disk is full. Returns None if the
         follower cannot be removed now.
 
-        The follower is not removed if the ISR would fall below min.insync.replicas. Writes would then still fail, so
-        the removal would gain nothing. The follower instead stays in the ISR until it has lagged for too long, and can
-        be elected leader until then.
+        The follower is not removed if the ISR would fall below min.insync.replicas, because writes with acks=all would
+        fail either way. It then stays in the ISR, and can be elected leader, until replica.lag.time.max.ms has passed.
         """
         if follower.broker_id not in self.maximal_isr:
             follower.last_caught_up_s = NEVER_S  # It is not about to join.

@@ -1,7 +1,8 @@
 """Applies metadata changes to this broker's replicas: creates, deletes and configures logs, and makes them leaders or
 followers.
 
-This is a metadata publisher. It applies a change in three steps, while later publishers wait:
+This is one of the metadata publishers, which get each metadata change in turn. The next publisher gets a change only
+after this one has finished three steps:
 
 1. It deletes logs. This comes first, so that a recreated topic can reuse its name.
 2. It gives the existing replicas their new roles.
@@ -204,9 +205,11 @@ class ReplicaPublisher:
         return partial(self._apply_locked, topics, to_configure, is_first=is_first)
 
     def _take_roles(self, changes: LocalReplicaChanges) -> bool:
-        """Makes replicas leaders or followers synchronously, which is all that most metadata changes need. Returns
-        False without any effect if a partition is not hosted here yet, or if there are too many changes for one loop
-        iteration.
+        """Makes replicas leaders or followers without yielding to the event loop. Most metadata changes need nothing
+        else.
+
+        Returns False, and changes nothing, if one of the partitions is not hosted here yet, or if there are too many
+        changes for one loop iteration.
         """
         if len(changes.leaders) + len(changes.followers) > CHANGED_AT_ONCE:
             return False
@@ -417,8 +420,8 @@ class ReplicaPublisher:
         such a log as stray, as Kafka does.
 
         A log's topic id is synced by the log's first flush. If the node crashes before that flush, the records can
-        survive while the id is lost. So the result is True for a log that has records, was never flushed, and was not
-        shut down cleanly.
+        survive while the id is lost. The topic may then have been deleted and recreated while the node was down. So the
+        result is True for a log that has records, was never flushed, and was not shut down cleanly.
         """
         never_flushed = partition_log.recovery_point == 0 and not self._directories.of(partition_log).had_clean_shutdown
         return never_flushed and partition_log.log_end_offset > 0
@@ -462,9 +465,11 @@ class ReplicaPublisher:
                 partition_log.note_missing(Evidence.EARLIER_EPOCHS, start_offset, partition_log.local_start_offset)
 
     async def replace_log(self, replica: Replica, copy: Log, is_wanted: Callable[[], bool]) -> bool:
-        """Replaces a follower's log with `copy`, a synced log from `LogDirectories.begin_copy`. Returns False if the
-        copy is no longer wanted or has failed. Metadata changes wait until the replacement is done. The old log is kept
-        as a stray log.
+        """Replaces a follower's log with `copy`, and keeps the old log as a stray log. Metadata changes wait until the
+        replacement is done.
+
+        `copy` is a new log that was created by `LogDirectories.begin_copy`, and has been filled and synced. Returns
+        False if `copy` is no longer wanted, or has had a storage failure.
         """
         manager = self._manager
         name = replica.topic_partition

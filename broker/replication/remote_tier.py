@@ -80,8 +80,12 @@ class RemoteFetches(Protocol):
     def max_wait_ms(self) -> int: ...
 
     def poll(self, replica: Replica, offset: int, max_bytes: int, is_read_committed: bool) -> RemoteRecords | None:
-        """Returns the result of a finished read, or raises its ApiError. Otherwise starts the read if the limits allow,
-        and returns None. The replica's delayed fetches are woken when it ends."""
+        """Returns the records at `offset` if their read from remote storage has finished. Raises ApiError if the read
+        has failed.
+
+        Otherwise returns None, and starts the read if the limit on pending reads allows. When the read ends, the
+        fetches that wait on the replica are woken.
+        """
         ...
 
     def is_ready(self, replica: Replica, offset: int, is_read_committed: bool) -> bool: ...

@@ -106,10 +106,11 @@ class RemovedTombstones:
         self._removals[_key(replica)] = _Removal(end_offset, replica.state.leader_epoch, is_copied=True)
 
     def finish_copies(self, replicas: Mapping[_Key, Replica]) -> None:
-        """Clears `is_copied` for each log whose copy is complete. A copy is complete once it is synced up to the stored
+        """Clears the `is_copied` flag of each log that has been copied from scratch and is now synced up to its stored
         `end_offset`.
 
-        If such a log is later found to end below that offset, it has lost records, and must be copied again.
+        The flag lets a follower append although its log ends below that offset. A complete log no longer needs this
+        exception. If it ever ends below that offset again, it has lost records, and must be copied again.
         """
         for key, each in self._removals.items():
             if each.is_copied and key in replicas and replicas[key].log.recovery_point >= each.end_offset:

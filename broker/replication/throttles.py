@@ -33,8 +33,10 @@ ALL: Final = None
 
 
 class SampledRate(WindowedSum):
-    """Measures bytes per second over the last `samples` windows of `window_s` each. The bytes are divided by the time
-    since the oldest sample, but by at least one window, so that the first bytes do not look like a spike.
+    """Measures bytes per second over the last `samples` windows of `window_s` each.
+
+    The rate is the number of bytes divided by the age of the oldest sample. That age counts as at least one window, so
+    that the first bytes do not look like a spike.
     """
 
     __slots__ = ()

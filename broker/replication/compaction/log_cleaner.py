@@ -292,8 +292,8 @@ class LogCleaner:
 
     @property
     def dead_compactors(self) -> int:
-        """The number of logs whose last compaction pass failed because the compactor process died. If no compactor
-        process can be started at all, that counts as one more."""
+        """The number of logs whose last compaction pass failed because the compactor process died. The number is one
+        higher while the cleaner cannot start any compactor process."""
         failures = [*self._failures.values(), *([] if self._compactor_failure is None else [self._compactor_failure])]
         return sum(failure.has_ended_compactor for failure in failures)
 
@@ -347,8 +347,8 @@ class LogCleaner:
         return self._begin(dirtiest[1], dirtiest[2])
 
     def _can_remove_tombstones(self, replica: Replica, candidate: CleanableRange, now_ms: int) -> bool:
-        """Whether the tombstones that earlier compaction passes have kept can all be removed now. That requires that
-        they have expired and that all replicas are in sync.
+        """Whether a compaction pass could now remove all the tombstones that earlier passes have kept. The tombstones
+        must have expired, and all replicas must be in sync.
         """
         log = replica.log
         if not candidate.clean_bytes or candidate.end_offset < candidate.first_dirty_offset:

@@ -52,8 +52,10 @@ COPIES_PER_ROUND: Final = 16
 LAST_BYTES_MAX: Final = 2 * 1024 * 1024
 """The most bytes that a directory move copies while appends are paused. That takes a few milliseconds."""
 PREFERRED_MAX: Final = 10_000
-"""The maximum number of requested log directories to remember for partitions that do not exist on this broker yet.
-Beyond this limit, the oldest requests are forgotten.
+"""The most partitions for which the broker remembers a preferred log directory.
+
+A client may assign a partition to a log directory before this broker hosts the partition. The broker remembers the
+directory until it creates the log. Beyond this limit, it forgets the oldest assignments.
 """
 RETRY_S: Final = 1.0
 
@@ -192,8 +194,8 @@ class DirectoryMoves:
 
         A crash between the two renames at the end of a move leaves only the future log, which is complete by then. But
         the current log can also be missing because its directory is unavailable, and the future log may then be
-        incomplete. So this method does nothing if a log directory is offline, or if this node no longer has the
-        directory `assigned`. That is the id of the replica's log directory according to the metadata.
+        incomplete. So this method does nothing if any log directory is offline, or if this node no longer has the
+        replica's directory. `assigned` is the id of the replica's directory, according to the metadata.
 
         Returns the adopted log, or None if nothing was adopted. Raises StorageError if the future log cannot be
         renamed.
@@ -417,10 +419,10 @@ class DirectoryMoves:
             self._delete(name)
 
     def _set_aside(self, future: Log) -> None:
-        """Renames a future log as stray instead of deleting it.
+        """Renames a future log (the copy made by a directory move) as stray, instead of deleting it.
 
-        The future log may be the partition's only copy. That is the case if the node crashed at the end of a move,
-        between renaming the old log and renaming the future log.
+        The future log may be the partition's only copy. A move ends with two renames: first of the old log, then of the
+        future log. A crash between the two leaves only the future log.
         """
         logger.warning("%s belongs to no partition of this broker; it is renamed as stray", future.directory)
         self._remove(self._directories.mark_stray, future.topic_partition)

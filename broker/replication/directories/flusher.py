@@ -162,8 +162,8 @@ class Flusher:
         """Flushes one log immediately, instead of with the next group of logs.
 
         A flush can begin only between two writes to the log. In a slow directory, a busy log is being written almost
-        all the time, so this method is called at the moment when a write ends. By the time the next group starts,
-        another write would probably be in progress.
+        all the time, so it would miss one group after another. If a log misses its group, this method is therefore
+        called as soon as the current write ends.
         """
         log = replica.log
         if log.failure is not None or replica.is_stopped:

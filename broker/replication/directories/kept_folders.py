@@ -1,8 +1,11 @@
-"""Reports unused data in the log directories: users' folders that are named like partitions, stray logs, and stale
-segment files.
+"""Reports data in the log directories that the node neither serves nor deletes:
 
-The operator resolves a report by moving or removing the data. So the node checks periodically whether the data is still
-there.
+- folders that are named like partitions, but belong to a user;
+- stray logs;
+- segment files that an earlier copy of a log has left behind.
+
+The operator is expected to move or remove the data. The node checks periodically whether the data is still there, and
+withdraws the report when it is gone.
 """
 
 from __future__ import annotations

@@ -32,8 +32,8 @@ SCAN_SLICE: Final = 1024
 replica.
 """
 UNSYNCED_BYTES_MAX: Final = 64 << 20
-"""The most unsynced bytes that may remain in a log directory after each periodic sync (`SYNC_INTERVAL_S`). This limits
-the time for crash recovery, which has to rewrite all unsynced bytes.
+"""The most unsynced bytes that may remain in a log directory after each periodic sync (`SYNC_INTERVAL_S`). This keeps
+crash recovery short. Recovery cannot know whether unsynced bytes have reached the disk, so it writes them all again.
 """
 SYNC_INTERVAL_S: Final = 60.0
 """The interval between periodic syncs of the logs with the most unsynced bytes. Linux writes pages back after 30
@@ -141,8 +141,8 @@ class LogMaintenance:
     async def flush_largest(self) -> None:
         """Syncs the logs with the most unsynced bytes, until each directory is within `UNSYNCED_BYTES_MAX`.
 
-        It also syncs the logs whose recovered data still has to be verified on the disk (`storage/rewrite.py`). That
-        must happen soon, before the page cache evicts the data.
+        It also syncs the logs that were recovered after a crash and have not been synced since. Their data may exist
+        only in the page cache, so it must be written and verified before the cache evicts it (`storage/rewrite.py`).
         """
         unsynced: dict[str, dict[Replica, int]] = {}
         for path, replicas in self._by_directory():

@@ -73,8 +73,8 @@ class SlowDirectories:
         self._sampled_s = -math.inf
         self._waits: ThreadWaits | None = None
         self.suspects: dict[str, float] = {}
-        """The log directories with one recent long write, which a second long write can mark as slow. Each maps to the
-        time at which its entry expires.
+        """The log directories in which one write has recently taken long. Each maps to a deadline. A second long write
+        before that deadline can mark the directory as slow.
         """
         self.slow: dict[str, float] = {}
 
@@ -118,8 +118,8 @@ class SlowDirectories:
     def is_slow(self, log_dir: str) -> bool:
         """Whether the log directory currently counts as slow.
 
-        As a side effect, this removes every directory whose slow period has ended from `slow`. The Produce fast path
-        stays disabled until `slow` is empty.
+        This also cleans up `slow`, the dictionary of slow directories, by removing those whose slow period has ended.
+        The cleanup matters because the Produce fast path stays disabled until `slow` is empty.
         """
         now_s = self._clock.monotonic()
         return log_dir in [each for each in list(self.slow) if _is_until(self.slow, each, now_s)]

@@ -1,8 +1,9 @@
-"""Queues a replica's appends while its log directory is slow (slow_directories.py), and writes them in order on the
-directory's thread, a few at a time.
+"""Queues a replica's appends while its log directory is slow (slow_directories.py). The directory's thread writes them
+in order, a few at a time.
 
-That thread owns the log during a write, so other changes on the event loop wait for it (`when_idle`). Reads continue as
-usual. Other slow operations, such as truncation, get exclusive use of the log in the same way (`run`).
+During a write, only that thread may change the log. The event loop can still read the log, but must postpone its own
+changes until the write has ended (`when_idle`). Other slow operations, such as truncation, also run on that thread with
+exclusive use of the log (`run`).
 """
 
 from __future__ import annotations

@@ -48,8 +48,8 @@ class FastFetchLoop:
         self._slow = slow
         self._quota = quota
         self._sync_deadlines: Deadlines = {}
-        """The dictionary of pending timeouts that this object was last added to. The object is a key in it while the
-        fast path waits for a sync. Removing the key cancels the timeout.
+        """The dictionary that holds the timeout for the fast path's current or last wait for a sync. During the wait,
+        this `FastFetchLoop` is a key in the dictionary. Removing the key cancels the timeout.
         """
         self._advanced: list[FetchState] = []
         self.fetches = 0

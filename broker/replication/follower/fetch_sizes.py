@@ -1,8 +1,8 @@
-"""How many bytes of one partition a follower asks for. Pure.
+"""Decides how many bytes of one partition a follower asks for in a fetch. Pure.
 
-A backlog is copied at one fetch per round trip, so a distant leader needs large fetches. But large writes delay the
-syncs that producers wait for on the same disk, so the fetch size grows only as long as the fetched records are synced
-quickly.
+A follower that is far behind sends one fetch per round trip, so it needs large fetches to catch up with a distant
+leader. But large fetches mean large writes, which delay other syncs on the same disk, and producers wait for those
+syncs. So the fetch size doubles while the fetched records are synced quickly, and is halved after a slow sync.
 """
 
 from __future__ import annotations

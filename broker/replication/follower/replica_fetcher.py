@@ -246,10 +246,11 @@ class ReplicaFetcher:
             self._idle = None
 
     async def _until_synced(self) -> None:
-        """Waits until the appended records are synced, for the partitions that must sync before their next fetch.
+        """Waits before the next fetch until the appended records are synced, for the partitions that require this
+        (flush.messages=1).
 
-        The fetcher's other partitions wait too, instead of being fetched in a separate request. That costs little,
-        because the logs are synced together, which is usually quick.
+        Meanwhile, the fetcher sends no separate request for its other partitions, so they are delayed too. The delay is
+        usually short, because the logs are synced together.
         """
         start_s = self._clock.monotonic()
         end_s = start_s + SYNC_WAIT_S
@@ -307,8 +308,8 @@ class ReplicaFetcher:
     def _wait_ms(self, now_s: float) -> int:
         """Returns `max_wait_ms` for the next fetch.
 
-        The result is 0 if another request must follow at once, because the leader has yet to be told about changes of
-        some partitions. If a partition is backing off after an error, the wait ends in time for its retry.
+        The result is 0 if this fetch cannot list all the partitions that have changed, so that another fetch must
+        follow at once. If a partition is backing off after an error, the wait ends in time for its retry.
         """
         if self.machine.has_news:
             return 0
@@ -319,10 +320,10 @@ class ReplicaFetcher:
         return min(self._settings.wait_max_ms, round(wait_s * 1000))
 
     async def _look_up(self, states: Sequence[FetchState]) -> None:
-        """Asks the leader for its log end offsets and then its log start offsets, for partitions whose fetch offset was
-        out of range.
+        """Looks up the leader's log start and end offsets for the partitions whose fetch offset was out of range.
 
-        The order matters, because both offsets can grow between the two requests.
+        This takes two requests, and both offsets can grow in between. The end offsets must be requested first, so that
+        the start offsets are the more recent ones.
         """
         ends = await self._offsets(states, LATEST)
         starts = await self._offsets(states, EARLIEST)
@@ -528,8 +529,8 @@ class ReplicaFetcher:
     async def _lower_checkpoint(self, replica: Replica, cut: Truncation) -> None:
         """Lowers the log's checkpointed recovery point before a truncation.
 
-        Otherwise the checkpoint would claim that the records appended after the truncation are synced, although they
-        are not.
+        The checkpoint says that all records below the recovery point are synced. After a truncation to a lower offset,
+        new records are appended below that point. Without this step, crash recovery would take them for synced.
         """
         manager, partition_log = self._manager, replica.log
         directory = manager.directories.of(partition_log)

@@ -312,8 +312,9 @@ class FetchState:
         self.had_backlog = False
         """Whether the replica was behind the leader's high watermark before the last response.
 
-        A response with a backlog is large, and producers keep writing while it is transferred. So the next response may
-        be large too, even though the replica seems to have caught up.
+        If so, that response was probably large, and producers kept writing while it was transferred. The replica now
+        seems to have caught up, but the leader may have many new records. So the next fetch still uses a large size
+        limit.
         """
         self.has_matched = False
         """Whether a fetch has succeeded since the last truncation, which shows that the log has not diverged from the
@@ -404,8 +405,10 @@ class FetcherStateMachine:
         self._states: dict[FetchKey, FetchState] = {}
         """The state of each partition, in fetch order. A partition that returns records moves to the end."""
         self._changed: dict[FetchKey, None] = {}
-        """The partitions whose entries in the fetch session may be out of date. The next fetch request lists those that
-        are ready to be fetched, and drops the others, such as removed or paused partitions, from the session.
+        """The partitions that may have changed since the last fetch request, for example by getting a new fetch offset.
+
+        The next request lists such a partition if it is ready to be fetched. If the partition is not ready, for example
+        because it was removed or paused, the request drops it from the fetch session.
         """
         self._pausing: dict[FetchKey, None] = {}
         self._unsynced: dict[FetchKey, None] = {}
@@ -854,8 +857,10 @@ class FetcherStateMachine:
         self._touch(state)
 
     def found_remote(self, state: FetchState, remote: RemotePrefix | None, now_s: float) -> None:
-        """Applies the result of a remote storage lookup: the log will restart after the `remote` part. If `remote` is
-        None, the partition backs off and then fetches again, to learn what has changed at the leader.
+        """Applies the result of looking up which part of a partition is in remote storage.
+
+        The follower's log will be emptied, and will restart at the end of that part, `remote`. If `remote` is None, the
+        partition backs off and then fetches again, to learn what has changed at the leader.
         """
         if not self.is_current(state) or state.phase is not FetchPhase.MOVED:
             return
@@ -924,7 +929,7 @@ def _truncation_for(log: FollowerLog, epoch: int, end_offset: int) -> Truncation
 
     `epoch` and `end_offset` come from the leader's response. For example, the follower's last record has epoch 5, but
     the leader's log has only the epochs 3 and 7. Then `epoch` is 3, and `end_offset` is where epoch 3 ends in the
-    leader's log.
+    leader's log. The follower truncates to `end_offset`, or to the end of epoch 3 in its own log if that is lower.
     """
     if end_offset < 0:
         return Truncation(log.high_watermark)

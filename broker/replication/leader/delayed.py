@@ -26,8 +26,8 @@ from protocol.errors import ErrorCode
 
 FETCHES_COMPLETED_PER_SLICE: Final = 32
 LONG_POLL_DELAY_MAX_S: Final = 0.045
-"""The most that an empty fetch may be delayed beyond its maximum wait, so that one timer can expire many fetches
-together. Including the timer's error, the delay stays under 50 ms.
+"""How long after its `max_wait_ms` a fetch without data may be answered. This slack lets one timer expire many fetches
+together. Even if the timer fires slightly late, the extra delay stays under 50 ms.
 """
 
 OnOutcome = Callable[[ErrorCode], None]
@@ -157,8 +157,8 @@ class DelayedFetch(Deferred[Any]):
         probe: Callable[[Any, Any], int],
         read: Callable[[], Any],
     ) -> None:
-        """Starts the wait. `probe` returns the readable bytes for a replica and its request. `read` builds the result
-        after the wait, and may return a future.
+        """Starts the wait. `probe(replica, requested)` returns how many bytes the fetch could now read from one
+        partition. `read` builds the fetch's result after the wait, and may return a future.
         """
         Deferred.__init__(self)
         self._purgatory = purgatory
@@ -221,7 +221,8 @@ _FUTURES: Final = (asyncio.Future, Deferred)
 def expire_fetches(awaited: Iterable[object]) -> None:
     """Ends the wait of every fetch that is pending on a connection. `awaited` is `Connection.awaited`.
 
-    Responses are sent in order, so a waiting fetch would otherwise delay all later responses on its connection.
+    Call this when a later request on the connection must be answered at once. Responses are sent in order, so that
+    request's response would otherwise be held up by the waiting fetch.
     """
     for each in awaited:
         if isinstance(each, DelayedFetch):

@@ -1,8 +1,8 @@
-"""Records the fetch positions of an incremental fetch. This is the first step in handling the fetch, on both the fast
-and the general path.
+"""The first step in handling an incremental fetch, on both the fast and the general path.
 
-The offsets of an in-sync follower are recorded, and partitions with nothing to read become idle (`session_state.py`).
-This module returns no errors. Partitions that have records to read or an error are left to `fetch_reader.py`.
+This step records the fetch offsets of an in-sync follower. It also marks the partitions that have nothing to read as
+idle, so that fetches skip them (`session_state.py`). A partition that has records to read or an error is left to the
+next step, `fetch_reader.py`.
 """
 
 from __future__ import annotations
@@ -16,8 +16,8 @@ from broker.replication.partition import DISK_FULL_MAX_BYTES, NO_EPOCH, UNKNOWN_
 from broker.replication.replica import Replica
 
 TAKEN_AT_ONCE: Final = 1000
-"""The most partitions that `take_positions` handles per request. A larger new session takes several requests until all
-its partitions are handled, so that no request blocks the event loop.
+"""The most partitions that `take_positions` handles per fetch request, so that no request blocks the event loop. If a
+new fetch session has more partitions, the following requests handle the rest.
 """
 
 
@@ -70,8 +70,10 @@ def take_positions(
 
 
 def _keeps_consumer(host: FetchHost, replica: Replica, params: FetchParams, offset: int) -> bool:
-    """Whether this broker will keep serving the consumer until the replica's state changes. False if the broker might
-    redirect the consumer to another replica even without such a change.
+    """Whether the consumer can keep fetching this partition from this broker for as long as the replica is unchanged.
+
+    Only then may the fetch session skip the partition as idle. The result is False if the broker might have to send the
+    consumer to another replica, such as a follower in the consumer's rack.
     """
     state = replica.state
     if not state.is_leader:

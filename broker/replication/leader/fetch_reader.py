@@ -9,7 +9,8 @@ of the limits (KIP-74), so a client always makes progress. How far a partition i
 
 A follower can be in sync for some partitions and far behind in others. That backlog must not displace the records that
 producers wait for. So the partitions in which the follower is outside the ISR get at most half of a response together.
-The first partition with data may exceed that half, if its own size limit is smaller than the response's.
+There is one exception: the first partition with data may fill its `partition_max_bytes`, if that is less than the
+request's `max_bytes`.
 
 The response also tells a client where its log has diverged (KIP-595), and whether its leader epoch is too old or too
 new (KIP-320).
@@ -145,8 +146,11 @@ class FetchResult:
         self.remaining_bytes = remaining_bytes
         """The number of bytes that may still be added to the fetch response."""
         self.backlog_bytes = remaining_bytes // 2
-        """How many more bytes the response may have for the partitions in which the fetching follower is outside the
-        ISR. The initial value is half of the response's size limit.
+        """How many more bytes a response to a follower may carry for partitions in which that follower is outside the
+        ISR.
+
+        These partitions start with half of the response's size limit, so that they cannot displace the records that
+        producers wait for.
         """
         self.responses: PartitionResponses = []
         self.size = 0
@@ -269,7 +273,8 @@ def is_at_leaders_end(replica: Replica, requested: FetchPartition) -> bool:
 def available_bytes(manager: FetchHost, params: FetchParams, replica: Replica, requested: FetchPartition) -> int:
     """Returns how many bytes a waiting fetch would now get from this partition.
 
-    Returns the fetch's `min_bytes` if the wait should end anyway, for example because of an error.
+    If the fetch should stop waiting even without data, for example because of an error, this returns the fetch's
+    `min_bytes`, which is enough to end the wait.
     """
     try:
         replica.check_epoch(requested.current_leader_epoch, leader_only=params.leader_only)

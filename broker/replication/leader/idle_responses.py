@@ -5,8 +5,12 @@ Such a consumer lists all its partitions in every request, mostly with the same 
 partition has nothing to read, the connection caches that partition's response and reuses it. The cache entry is
 registered with the replica, like an idle partition of a fetch session (`session_state.py`).
 
-When the replica changes, it first drops the cache entry. If the consumer has a fetch waiting, that fetch now starts to
-watch the replica. Only then does the replica notify the fetches that watch it, so the consumer cannot miss the change.
+A waiting fetch does not watch the replicas whose responses are cached. It still cannot miss a change, because a replica
+that changes does three things in this order:
+
+1. It drops the cache entry.
+2. It makes the consumer's waiting fetch, if any, watch the replica.
+3. It notifies the fetches that watch it.
 """
 
 from __future__ import annotations
@@ -29,8 +33,8 @@ class IdleResponses:
         self.is_committed = is_committed
         self.responses: dict[Asked, Fetched] = {}
         self.topics: Counter[str] = Counter()
-        """The number of partitions in each topic that the consumer's fetches skip because they have nothing new to
-        read. Each request must still be authorized for these topics.
+        """For each topic, the number of partitions that have a cached response. The consumer's fetches do not read
+        those partitions, but each request must still be authorized for their topics.
         """
         self.waiting: DelayedFetch | None = None
         self.reads = 0

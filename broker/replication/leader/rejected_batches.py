@@ -53,10 +53,11 @@ unresponsive connection and its requests within this time. Afterwards, later bat
 check, even if the rejected batch was never resent.
 """
 BEGINNINGS: Final = 3
-"""If a producer restarts its retries at the same batch this many times in a row, the broker assumes that the producer
-has dropped all earlier batches.
+"""How many times in a row a producer's retries must begin with the same batch before the broker assumes that the
+producer has dropped all earlier batches.
 
-A single restart proves nothing, because a late request from a broken connection looks the same.
+A producer always begins a round of retries with the oldest batch that it still has. But one such round proves nothing,
+because a late request from a broken connection looks the same.
 """
 AWAITS_SPLIT: Final = ErrorCode.NOT_ENOUGH_REPLICAS
 """The error for the batches that follow a producer's first batch, if that first batch was rejected as too large.
@@ -98,8 +99,9 @@ class _Rejection:
     def came(self, sequence: int) -> None:
         """Records that another batch of the producer was rejected. `sequence` is its first sequence.
 
-        A producer restarts its retries at the oldest batch that it still has. So if the producer restarts at this batch
-        `BEGINNINGS` times, it has dropped the earlier batches. `first` is then set to `sequence`.
+        A producer begins each round of retries with the oldest batch that it still has. So if `BEGINNINGS` rounds in a
+        row begin with this batch, the producer has dropped the earlier batches. The broker then stops waiting for
+        those, and waits for this batch instead (`first`).
         """
         if not _is_behind(sequence, self._latest):
             self._beginnings = self._beginnings + 1 if sequence == self._beginning else 1

@@ -221,10 +221,11 @@ class FetchSession:
             self.idle[key].counted_reads += 1
 
     def drop_sent(self) -> None:
-        """Call this after a fetch response was built. Removes each partition from `unsent` if the response had its
-        current high watermark.
+        """Updates `unsent`, the idle partitions whose new high watermark the client has yet to receive. Call this after
+        a fetch response was built.
 
-        A partition stays if its high watermark has advanced again since the response was built.
+        A partition is removed if the response had its current high watermark. It stays if its high watermark has
+        advanced again since the response was built.
         """
         for key, partition in list(self.unsent.items()):
             if partition.high_watermark == self.idle[key].replica.log.high_watermark:
