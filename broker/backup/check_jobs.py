@@ -3,8 +3,9 @@
 The jobs run in the node's I/O process.
 
 The cost of one check, in requests to the store: up to 123 reads for points and metadata, about 64 reads of data, and
-one listing for every 1,000 points and every 1,000 data objects. Tiered topics add the backup of
-`__remote_log_metadata`, about 100 reads of remote segments, and one listing for every 1,000 of their objects.
+one listing for every 1,000 points and every 1,000 data objects. With tiered topics, a check also reads the backup of
+`__remote_log_metadata`, makes about 100 reads of remote segments, and needs one listing for every 1,000 objects in the
+tiered store.
 
 For example, one busy node with 17,000 points and as many objects runs 4,320 checks in 30 days. They make at most 0.8
 million reads and 160,000 listings.
@@ -208,8 +209,8 @@ def check_remote_segments(
     Returns three values:
 
     - a description of the first problem that would make a restore fail, or an empty string;
-    - the ids of the missing or damaged segments, with those that already have a replacement last;
-    - the estimated index bytes that this check has read, and that all segments have together.
+    - the ids of the missing or damaged segments; those that another segment has replaced come last;
+    - two estimates of index sizes: the bytes that this check has read, and the total for all segments.
     """
     backups, events = pickle.loads(tiered_logs)
     state = RemoteLogState()

@@ -64,10 +64,14 @@ class Checker:
         writer.on_loss = self._on_loss
 
     def _tiered_store_now(self) -> tuple[int, str | None]:
-        """Returns a value that the caller compares between calls, to detect a change of the tiered store.
+        """Returns a value that changes whenever the tiered store may have different contents, so that the backup must
+        be checked again.
 
-        The value changes when the store is replaced, when the original store comes back, and when the operator accepts
-        a new store.
+        The value changes in three cases:
+
+        - The tiered storage URL starts to lead to a different store, for example because a volume was unmounted.
+        - The URL leads to the original store again.
+        - The operator accepts the different store (`barnabas.tiered.accept.store`).
         """
         safeguards, config = self._context.replicas.safeguards, self._context.image().configs.of_cluster()
         return safeguards.count(Reason.TIERED_STORE_REPLACED), config.get("barnabas.tiered.accept.store")
@@ -179,8 +183,9 @@ class Checker:
         self.drop_proof()
 
     def drop_proof(self) -> None:
-        """Marks the backup as unchecked, and makes a new check due. A running check is cancelled, because the backup
-        point that it is reading is outdated.
+        """Marks the backup as unchecked, and makes a new check due at once. Call this when earlier checks no longer
+        prove that the backup can be restored, for example because the tiered store has changed. A running check is
+        cancelled, since its result would be outdated too.
         """
         if self._running is not None and not (task := self._running[0]).cancel() and not task.cancelled():
             task.exception()  # Otherwise asyncio logs it.

@@ -5,13 +5,13 @@ hold the records of a rejected replica. The comparison of leader epochs in plann
 diverged replicas can have the same epochs.
 
 So the brokers store each *choice*: the partition, and the leader epoch in which the chosen replica became leader. They
-report their choices to the backup coordinator with their log positions. If the partition's backup has a lower
-`chosen_epoch`, it predates the choice, and the chosen leader or a later leader uploads the partition again. If a
-rejected replica becomes leader again before its log is replaced, the choice is repeated in a later epoch.
+report their choices to the backup coordinator with their log positions. Each partition's backup records the epoch of
+the last choice that it reflects (`chosen_epoch`). If a reported choice has a higher epoch, the chosen leader or a later
+leader uploads the partition again. If a rejected replica becomes leader again before its log is replaced, the choice is
+repeated in a later epoch.
 
-A broker reports the backup as "ok" only if the coordinator's status shows that the backup reflects every choice that
-this broker knows. That is never the case while the coordinator runs a release that ignores choices. This module does no
-I/O.
+A broker reports the backup as "ok" only if the coordinator confirms that the backup reflects every choice that this
+broker knows. A coordinator of a release that ignores choices never confirms any. This module does no I/O.
 """
 
 from __future__ import annotations

@@ -10,9 +10,9 @@ keeps its whole object from expiring. Consolidation does two things about it:
 
 This module does no I/O.
 
-With consolidation, a backup point has about one range for every 6 MB, and up to 120 ranges per partition. A simulation
-of 1,000 partitions tracked sizes instead of real records. After a day at 20 MB/s, the backup retained 1,728 GB in
-385,000 ranges, and had uploaded 3,530 GB.
+With consolidation, the backup has about one range for every 6 MB of records, and up to 120 ranges per partition. In a
+simulation with sizes instead of real records, 1,000 partitions received 20 MB/s in total for a day. The backup then
+held 1,728 GB in 385,000 ranges, and had uploaded 3,530 GB.
 """
 
 from __future__ import annotations
@@ -29,11 +29,11 @@ SMALL_RANGE_BYTES: Final = 2 << 20
 TINY_RANGE_BYTES: Final = 16 << 10
 TINY_OBJECT_BYTES: Final = 1 << 20
 MANY_RANGES: Final = 32
-"""Consolidation moves the offset ranges out of a tiny object only if fewer than this many of them are still in use.
+"""A tiny object in the backup store is left alone if it holds at least this many offset ranges that are still in use.
 
-When file descriptors are scarce, the uploader starts a new object after this many segment files. With many small logs,
-it then writes only tiny objects. Moving their ranges would produce tiny objects again, and every consolidation pass
-would repeat the upload.
+Consolidation normally uploads the ranges of tiny objects again, to combine them in larger objects. But when file
+descriptors are scarce, the uploader starts a new object after this many segment files. With many small logs, the new
+objects would be just as tiny, and every consolidation pass would repeat the upload.
 """
 BYTES_PER_POINT: Final = OBJECT_BYTES_MAX
 BYTES_PER_NEW_BYTE: Final = 2

@@ -70,10 +70,10 @@ class Cut(NamedTuple):
 
 
 class _Basis(NamedTuple):
-    """The draft of the next backup point and the topic metadata, as they were right after the last point was written.
+    """The draft of the next backup point and the topic metadata, saved right after a point was written.
 
-    If neither has been replaced by the time of the next point, the backup coordinator processes only the partitions
-    that have changed.
+    At the next point, the backup coordinator checks whether it still has the same draft and the same topics. If so, it
+    processes only the partitions that have changed.
     """
 
     draft: Draft
@@ -169,10 +169,10 @@ class Coordinator:
         self.rejected = describe_pending(self._choices, self.backed_up_choices, self._context.image().topics)
 
     async def _read_age(self) -> None:
-        """Sets `current` from the time of the last complete backup point in the store.
+        """Initializes the backup's age (`current`) from the last complete backup point in the store.
 
-        It may take long until a new backup point is finished. The status must show the backup's age even before then,
-        because an operator needs the age to decide on a restore.
+        This coordinator may need a long time for its own first point. The status must show the backup's age even before
+        then, because an operator needs the age to decide on a restore.
         """
         await self._writer.sync()
         if (latest := self._writer.latest) is not None:
@@ -308,12 +308,12 @@ class Coordinator:
         return partitions
 
     def _keep_unlisted_records(self, image: MetadataImage) -> Generator[None, None, None]:
-        """Keeps newly tiered records in the backup while a restore could not find them in tiered storage.
+        """Keeps newly tiered records in the backup if a restore might not find them in tiered storage.
 
-        The backup normally drops records once they are in tiered storage. A restore finds those records through the
-        topic `__remote_log_metadata`, which lists the remote segments. But if a leader of that topic has not reported
-        its log position, the topic's backup may lack the newest segments. This method then keeps the records of those
-        segments in the backup.
+        The backup normally drops records once they are in tiered storage. A restore finds those records through its
+        backup of the topic `__remote_log_metadata`, which lists the remote segments. But if a leader of that topic has
+        not reported its log position, the backed-up list may lack the newest segments. The records of those segments
+        must then stay in the backup.
         """
         positions = self._positions
         topic = image.topics.by_name.get(REMOTE_LOG_METADATA_TOPIC)
@@ -365,8 +365,8 @@ class Coordinator:
     def _is_erasure_due(self, now: Instant) -> bool:
         """Whether to start erasing deleted records from the backup store.
 
-        This is False until the brokers have reported their log positions once, because the positions show which logs
-        compaction has changed.
+        This is False until the brokers have reported their log positions once. Before that, it is unknown from which
+        logs compaction has removed records.
         """
         is_due = self._writer.erasure.is_due(now.wall_ms, self._context.config.barnabas_backup_window_ms)
         return is_due and self._last_cut_s is not None and not self._maintenance.is_erasing

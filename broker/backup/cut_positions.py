@@ -51,11 +51,15 @@ class CutPositions:
         return changed
 
     def check_all(self, topics: TopicsImage, known: Mapping[PartitionKey, PartitionBackup]) -> Iterator[None]:
-        """Validates the reported log position of every partition, and stores the results in `valid`, `others` and
-        `stale`.
+        """Validates the reported log position of every partition. `known` has the partitions of the latest backup
+        point.
 
-        A position is valid if it comes from the partition's current leader, in the current leader epoch. `known` has
-        the partitions of the latest backup point.
+        A position is valid if it comes from the partition's current leader, in the current leader epoch. The results
+        are stored in three attributes:
+
+        - `valid` has the valid positions.
+        - `others` lists the partitions without a valid position.
+        - `stale` lists those of `others` that may have records which the backup lacks.
         """
         reported = self._reported
         self.valid, self.leaders, self.others, self.stale = {}, {}, [], []

@@ -37,11 +37,11 @@ class Draft:
         self.lost_keys: set[str] = set()
         """The keys of objects that are lost from the store, so that the new backup point must not refer to them."""
         self._damaged_logs: dict[PartitionKey, int] = {} if previous is None else previous._damaged_logs
-        """The compacted logs whose upload as a whole has found damaged batches, each with the leader epoch of that
-        upload.
+        """The compacted logs that must not be uploaded as a whole for now, each with the leader epoch in which this
+        applies.
 
-        The backup has intact copies of those batches. So it does not try to replace its copy with the whole log again
-        until the partition has a new leader epoch.
+        An attempt to upload such a log has found damaged batches, of which the backup still has intact copies. The
+        backup keeps those copies, and tries again only when the partition has a new leader epoch.
         """
         self._changed: set[PartitionKey] = set()
         """The partitions whose backup has changed in this draft. All other partitions are the same as in the latest
@@ -52,8 +52,8 @@ class Draft:
     def list_unsettled(self) -> set[PartitionKey]:
         """Returns the partitions whose upload must be planned again even if their log position has not changed.
 
-        These are the partitions whose backup has changed in this draft of a backup point, or in the previous draft. For
-        any other partition, `planning.plan` would get the same arguments as before, and again find nothing to do.
+        These are the partitions whose backup has changed while this backup point or the previous one was being built.
+        Every other partition needed no upload last time, and still needs none if its log position is the same.
         """
         return self._changed | self._changed_before
 

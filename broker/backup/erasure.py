@@ -7,10 +7,10 @@ deleted record can be in two places:
 - inside an offset range that the backup still needs for its other records;
 - in a part of an object that the backup no longer refers to.
 
-The backup does not record what such unused parts contain. For example, consolidation uploads a range again, and leaves
-the old copy behind. So the exact objects are unknown. But records only ever move to newer objects, so all old copies of
-a record are in older objects. This module therefore tracks the newest object that may hold a deleted record, and treats
-all older objects as suspect too.
+The backup does not record what such unused parts contain. For example, consolidation uploads a range again, and forgets
+the old copy. So there is no list of all the objects that hold a given record. But a record is only ever copied to a
+newer object, so its forgotten copies are all in older objects. This module therefore tracks the newest object that may
+hold a deleted record, and assumes that all older objects may hold one too.
 
 Objects are rewritten at most once per retention window, and the old objects expire a window later. So deleted records
 leave the store within two windows, plus the time of the rewrite. If the log start offset lies inside a batch, that
@@ -51,8 +51,8 @@ class Erasure:
         the store.
         """
         self.cleaned: dict[PartitionKey, int] = {}
-        """Maps a partition to the offset up to which its log is compacted. It includes only the compacted logs that
-        differed from their backups when the brokers last reported their positions.
+        """The compacted logs whose backup may still hold records that compaction has removed, each with the offset up
+        to which the log is compacted. This is as of the brokers' last report of their log positions.
         """
 
     def is_due(self, now_ms: int, window_ms: int) -> bool:

@@ -42,8 +42,8 @@ from storage.remote.errors import DamagedCopyError, StoreAccessError, StoreError
 NO_LEADER_EPOCH: Final = -1
 RETRY_S: Final = 0.1
 REPAIRS_MAX: Final = 2
-"""The maximum number of times that a stopping broker repairs the backup and checks it again. Two rounds are needed,
-because a check finds lost data only after damaged backup points have been repaired.
+"""The maximum number of times that a stopping broker repairs the backup and checks it again. Two rounds may be needed:
+the first repairs damaged backup points, and only then can a check find out that data objects are lost too.
 """
 
 

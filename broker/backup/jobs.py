@@ -139,9 +139,10 @@ def confirm_store(store: ObjectStore, backup_id: Uuid) -> None:
 
 
 class GuardedJob(NamedTuple, Generic[T]):
-    """A job that runs another job, and checks the store's backup id both before and afterwards.
+    """A job that runs another job, and checks before and afterwards that the store has the expected backup id.
 
-    The id can change at any time, because the store may be a volume that gets mounted or unmounted.
+    The store may be a volume that gets mounted or unmounted, so the same path can lead to a different store at any
+    time.
     """
 
     backup_id: Uuid
@@ -208,11 +209,11 @@ def read_time(store: ObjectStore, number: int, latest: PointHeader) -> int:
 def read_state(store: ObjectStore, header: PointHeader) -> tuple[bytes, str]:
     """Reads the backup's state (its partitions and their offset ranges) at the backup point `header`.
 
-    Returns the encoded state, and a description of any damage. The state is encoded like a full point, which is much
-    faster than pickling it.
+    Returns the encoded state, and a description of any damage. The state has the encoding of a full backup point,
+    because that is much faster than pickling.
 
-    If the point is damaged, the state of an earlier point is returned instead. That state may be used only as the basis
-    for the next point.
+    If the point `header` is damaged, this returns the state of an earlier point instead. The caller may use that older
+    state only to build the next point.
     """
     try:
         return encode_point(full_point(Chain(store).state(header.number))), ""
@@ -321,8 +322,8 @@ def _delete(store: ObjectStore, backup_id: Uuid, numbers: range, live: set[str])
 def expire_in_full_store(store: ObjectStore, backup_id: Uuid, latest: PointHeader, since_ms: int) -> int:
     """Expires old backup points when the store is full, and returns the number of deleted objects.
 
-    An expiry must be recorded in a new backup point. This function uses a copy of the latest point as the new point,
-    because a copy needs no room for new data.
+    An expiry must be recorded in a new backup point, but the store has no room for new records. So the new point is a
+    copy of the latest point, and refers to the same data objects.
     """
     chain, number = Chain(store), latest.number + 1
     is_only_one_needed = latest.is_complete and latest.time_ms <= since_ms and latest.oldest < latest.number

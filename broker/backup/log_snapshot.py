@@ -60,7 +60,8 @@ class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
     log_end_offset: int
     """The log end offset when the snapshot was taken.
 
-    If the log still has this end offset and the same `truncations`, its last segment also still has the same size.
+    The snapshot need not store the size of the log's last segment. That size is unchanged if the log still has this end
+    offset and has not been truncated since.
     """
 
     @classmethod
@@ -131,8 +132,8 @@ class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
         """Returns the offset ranges of lost records that have left no bytes in the segment files.
 
         The backup must record lost records as gaps, or they would look as if compaction had removed them. An upload
-        normally finds the gaps by reading damaged batches. It cannot find these ranges that way, because there is
-        nothing to read.
+        normally finds a gap when it reads a damaged batch. These ranges have no batches to read, so the upload needs
+        this list.
         """
         return [
             Gap(max(hole.start_offset, start_offset), min(hole.end_offset, end_offset))

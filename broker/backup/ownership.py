@@ -5,9 +5,9 @@ Three kinds of other cluster may write to the same store, and each is recognized
 - An unrelated cluster has a different cluster id.
 - A cluster that was restored from this backup has a different *generation*: the id of the restore that its data comes
   from.
-- A copy of this cluster's data directories has the same cluster id and generation. But its metadata log differs from
-  the moment of copying on. So the writer of a backup point first commits a new metadata record, and names that record
-  in the point. A copy made before then has a different record at that offset, or none.
+- A copy of this cluster's data directories has the same cluster id and generation. But from the moment of copying on,
+  the two clusters write different metadata records. So the writer of a backup point first commits a new metadata
+  record, and names that record in the point. The other cluster has a different record at that offset, or none.
 
 Having the named record is thus the proof of ownership. But retention, a repair or a new disk can remove the record from
 a broker's metadata log. Then there are other proofs:
@@ -197,8 +197,8 @@ def adopt(state: BackupState, generation: str) -> BackupState:
     This is needed in two cases: this cluster was restored from the backup, or it takes its backup back from a restored
     cluster. `generation` is the id of the restore that created this cluster.
 
-    The next backup point must be a full point. All leader epochs are set to -1, which makes each leader compare the
-    backed-up ranges with its log.
+    The next backup point must be a full point. The result has the leader epoch -1 for every partition. No leader has
+    that epoch, so each leader compares the partition's backup with its log before it uploads more.
     """
     header = replace(
         state.header,

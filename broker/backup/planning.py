@@ -34,14 +34,14 @@ size.
 
 class Plan(NamedTuple):
     target: PartitionBackup
-    """The partition's backup as it should be after the planned upload. Its offsets are already the final ones, but it
-    lists only the offset ranges that have been uploaded so far.
+    """The partition's backup as it should be after the planned upload. It already has the new start and end offsets.
+    But its list of offset ranges lacks those that are still to be uploaded.
     """
     task: Task | None
     replaces_intact: bool = False
-    """Whether the whole log is uploaded again although its existing backup is usable.
+    """Whether the plan is to replace a usable backup of the log with a new upload of the whole log.
 
-    The upload is then discarded if it lacks batches that the backup has.
+    If the new upload lacks batches that the existing backup has, the upload is discarded.
     """
 
 
@@ -91,14 +91,14 @@ def plan(
 
 
 def without_new_remote_segments(old: PartitionBackup | None, position: Position) -> Position:
-    """Returns `position` with its tiered end offset lowered, so that newly tiered records stay in the backup.
+    """Returns `position` with a lower tiered end offset, so that newly tiered records stay in the backup.
 
     The backup normally drops the records below the tiered end offset, because a restore finds them in tiered storage.
-    That requires an up-to-date backup of the list of remote segments. Call this when that list is outdated. The offset
-    is then lowered to its value in `old`, the partition's current backup.
+    For that, the backup must include an up-to-date list of the remote segments. Call this function when the backed-up
+    list is outdated. It lowers the tiered end offset to its value in `old`, the partition's current backup.
 
-    If some newly tiered records are neither on the local disk nor in the backup any more, they cannot be kept.
-    `position` is then returned unchanged.
+    Some newly tiered records may already be gone from the local disk without ever having been backed up. The backup
+    cannot keep those, so `position` is then returned unchanged.
     """
     tiered_end = 0 if old is None else old.tiered_end_offset
     uploaded_end = old.ranges[-1].end_offset if old is not None and old.ranges and not old.needs_upload else 0

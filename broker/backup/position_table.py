@@ -39,8 +39,8 @@ class PositionTable:
         to the backup coordinator.
         """
         self._incomplete: dict[PartitionKey, None] = {}
-        """The compacted logs whose position lacks the committed size, because reading that size would have had to wait
-        for the disk. These logs are read again for the next report.
+        """The compacted logs whose last reported position had no size (`Position.committed_bytes`), because computing
+        the size would have blocked on the disk. These logs are read again for the next report.
         """
         self._active: list[PartitionKey] = []
         """A sample of the partitions whose positions changed in the last report. They are the most likely to change

@@ -11,8 +11,8 @@ CHECK_BYTES_MAX: Final = 64 << 20
 """The maximum number of bytes that one check of the backup reads back. This keeps each check short: a large backup is
 read over more checks instead."""
 SAVED_BYTES_MAX: Final = 4 << 20
-"""The number of bytes that the backup's checks may read back at first. It is also the most unused bytes that carry over
-from one check to the next.
+"""The initial budget of bytes that the backup's checks may read from the store. If a check leaves some of the budget
+unused, at most this many bytes carry over to the next check.
 """
 
 

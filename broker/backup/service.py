@@ -96,12 +96,13 @@ class BackupService:
         self._current: Instant | None = None
         """The latest time at which the backup is known to have had all committed records."""
         self._proven: Instant | None = None
-        """When the latest check of the backup that found no damage began. Like `_current`, this value is kept when
-        another broker becomes the backup coordinator.
+        """The start time of the latest check of the backup that found no damage. The value is kept when another broker
+        becomes the backup coordinator.
         """
         self._deletions: dict[Uuid, float] = {}
-        """For each remote segment that is waiting for deletion, the time when `may_delete` first found it expired. The
-        segment is deleted only once the backup has caught up with the logs after that time.
+        """For each remote segment that is waiting for deletion, the time when `may_delete` first found that no backup
+        point should need it. The segment is deleted only once the backup has all records that were committed by that
+        time.
         """
 
     @property
@@ -187,9 +188,11 @@ class BackupService:
 
         `time_ms` is when the segment was marked for deletion. Two conditions must hold:
 
-        - `time_ms` is before the oldest backup point, so that no point should refer to the segment.
-        - The backup has caught up with the logs since this method first found the first condition true. Even if the
-          clocks are wrong, the latest point then does not need the segment.
+        1. `time_ms` is before the oldest backup point, so no point should refer to the segment.
+        2. The backup has caught up with the logs since this method first found condition 1 true.
+
+        Condition 1 relies on wall clocks. Even if these are wrong, condition 2 ensures that the latest point does not
+        need the segment.
         """
         # In the other states the age may be from the store, and so from a wall clock.
         is_current = self.status.state in (State.OK, State.DAMAGED)
@@ -372,8 +375,8 @@ class BackupService:
         """Saves the backup id that was found in the store. If it differs from the id saved earlier, reports that the
         store has been replaced.
 
-        The report is cleared when the earlier id is found again, or once all backup points in the earlier store would
-        have expired anyway.
+        The report is cleared when the URL leads to the earlier store again. It is also cleared after a retention
+        window, because the earlier store's backup points would have expired by then anyway.
         """
         if found == ZERO_UUID:
             return

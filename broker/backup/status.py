@@ -77,8 +77,8 @@ class Evidence(NamedTuple):
     This is either the state that this broker reported earlier, or the state received from the backup coordinator.
     """
     stalled_s: float = 0.0
-    """The time since the backup service's last successful round, or since its start, if that is too long. Otherwise 0.
-    This is how a hanging store is noticed, since it raises no error.
+    """How long the backup service has been without a successful attempt to update the backup, or 0 if that time is
+    still normal. This detects a store that hangs, since a hanging store raises no error.
     """
     rejected: str = ""
     """A description of the partitions that may be backed up from the wrong replica. Their replicas had diverged, and

@@ -41,11 +41,11 @@ FIRST_OBJECT_S: Final = 15.0
 """The target upload time for each object of the first backup point. `barnabas init` waits for signs of progress, and it
 sees progress only when an object is finished."""
 BACKLOG_BYTES: Final = 1 << 30
-"""The number of bytes after which an upload stops early. The backup coordinator keeps the uploaded part, and starts
-another upload for the rest.
+"""The number of bytes after which a broker ends an upload, even if there is more to upload. The backup coordinator
+keeps the uploaded part, and starts another upload for the rest.
 
-That way, a failure during a long first backup loses little work. Only offset ranges with `Span.is_divisible` are cut
-short.
+That way, a failure during a long first backup loses little work. Only the offset ranges that are marked
+`Span.is_divisible` can be split between uploads.
 """
 
 

@@ -86,8 +86,10 @@ class PointWriter:
         """When `latest` was last known to be the store's latest point."""
         self._digest = MetadataDigest(self._executor)
         self._replaced: PointHeader | None = None
-        """The last backup point that another cluster wrote, after that cluster was restored from this backup. It is
-        needed while this cluster takes the backup back.
+        """The header of the last backup point that a restored cluster wrote, or None.
+
+        A cluster that is restored from this backup takes the backup over. This cluster can later take it back, and must
+        then recognize that point as the store's latest.
         """
         self._is_prepared = False
         self.on_loss: Callable[[str], None] = lambda problem: None
@@ -217,9 +219,10 @@ class PointWriter:
     async def note_deletions(
         self, partitions: Mapping[PartitionKey, PartitionBackup], only: Collection[PartitionKey] | None = None
     ) -> None:
-        """Records which backup objects hold newly deleted records.
+        """Records which backup objects hold records that have since been deleted from the logs, so that they get
+        erased.
 
-        Must be called each time that log positions are collected, even if no backup point is written.
+        Must be called whenever the brokers have reported their log positions, even if no backup point is written.
         """
         known = {} if self.latest is None else self.latest.partitions
         steps = self.erasure.note_deletions(known, partitions, self.draft.positions, self.next_number, only)
