@@ -49,8 +49,8 @@ class Difference(msgspec.Struct, frozen=True, gc=False):
     None while the records at `offset` still differ.
     """
     search_offsets: dict[int, int] = {}
-    """How far the rest of the log has been compared with each other broker: the offset at which to resume, by broker
-    id.
+    """The progress of comparing the rest of the log, after the records at `offset` match again. Maps each other
+    broker's id to the offset at which the comparison with that broker resumes.
 
     The comparison ends at `search_end`. If it finds another differing record first, it is interrupted, but these
     offsets are kept.

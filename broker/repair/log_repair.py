@@ -3,8 +3,8 @@
 A *hole* is a range of damaged or missing offsets. How it is filled depends on the log:
 
 - Without compaction, all replicas have the same batches. The missing batches are fetched from any replica.
-- With compaction, the replicas have different batches, because each compacts on its own. Fetched batches are used
-  directly only if they have exactly the size of the damaged bytes. Otherwise the log's closed segments are merged with
+- With compaction, the replicas have different batches, because each compacts on its own. The fetched batches can
+  replace the damaged bytes only if they have exactly the same size. Otherwise the log's closed segments are merged with
   those of an in-sync replica (storage/damage/segment_merge.py).
 
 Disk access runs in a separate lane of the executor, while the log stays in use. Any step can therefore find that the
@@ -50,8 +50,8 @@ SYNC_TIMEOUT_S: Final = 30.0
 COMPARED_BATCHES_MAX: Final = 8
 PAUSE_S: Final = 0.2
 STEPS_PER_JOB: Final = 8
-"""The number of steps of a segment's verification that run in one executor call. With one call per megabyte, the calls
-alone would take a quarter of the CPU time.
+"""How many steps of a segment's verification run in one executor call. If each call verified only a megabyte, the
+overhead of the calls would be a quarter of the CPU time.
 """
 
 OnRead = Callable[[int], Awaitable[None]]
@@ -173,8 +173,8 @@ class LogRepair:
                 await self._fill(segment, await self._lane.run(widen_gaps, segment, report.doubts), peers)
 
     async def _compare_doubts(self, segment: Segment, doubts: Sequence[Defect], peers: Peers) -> None:
-        """Compares the committed batches in suspicious ranges with an in-sync replica, and sets `difference` if records
-        differ.
+        """Compares the committed batches in the suspicious parts of a segment (`doubts`) with an in-sync replica. If
+        the records differ, the error is stored in `self.difference`.
 
         The comparison works even if the other replica has split the records into batches differently.
         """
@@ -214,10 +214,12 @@ class LogRepair:
         """Rebuilds the log's leader epoch cache from its batches, leaving out epochs above the partition's current
         leader epoch.
 
-        No valid batch can have such an epoch. If one batch has it, its epoch field is probably damaged. If several
-        batches do, the log may have diverged, and leaving out their epochs would hide that. So in that case their
-        records are first compared with an in-sync replica. Raises OtherRecordsError if the records differ, and
-        NoSourceError if no replica can be compared.
+        No valid batch can have a higher epoch. If some batch has one, there are two cases:
+
+        - If it is the only such batch, its epoch field is probably damaged.
+        - If there are several, the log may have diverged from the leader's, and leaving out their epochs would hide
+          that. So their records are first compared with an in-sync replica. Raises OtherRecordsError if the records
+          differ, and NoSourceError if no replica can be compared.
         """
         log = self._log
         epoch_max = self._replica.state.leader_epoch
@@ -290,8 +292,8 @@ class LogRepair:
         """Fetches the batches for a damaged part of the segment (`defect`) from other replicas, and appends them to
         `copy`, if one is given.
 
-        Raises NoSourceError if other replicas lack these batches. Fetching only some of the missing batches counts as
-        success, except in a compacted log.
+        Raises NoSourceError if the other replicas have none of these batches. For a compacted log, it also raises
+        NoSourceError unless the fetched batches have exactly the size of the damaged part.
         """
         log = self._log
         size = 0
@@ -343,8 +345,11 @@ class LogRepair:
         return self._replica.state.is_leader or self._replica.state.is_follower_in_isr
 
     async def _fill(self, segment: Segment, defects: Sequence[Defect], peers: Peers) -> str:
-        """Replaces the segment with a repaired copy, if other replicas can supply the batches for any of its defects.
-        Returns why the last unrepaired defect remains, or an empty string.
+        """Replaces the segment with a repaired copy, if other replicas can supply the batches for at least one of its
+        damaged parts (`defects`).
+
+        If the batches for some parts are unavailable, this returns the reason for the last of those parts. Otherwise it
+        returns an empty string.
         """
         log = self._log
         problem = ""

@@ -74,8 +74,11 @@ class Peers:
         - With compaction, gaps are normal, and batches from several replicas should not be mixed. So the first broker's
           response is used with its gaps. The next broker is asked only where the first is damaged.
 
-        If some offsets cannot be fetched because the other replicas are damaged too, they are yielded as a `range`.
-        Both that and skipping offsets require `allows_gaps`. Any other failure raises NoSourceError.
+        If some offsets cannot be fetched because the other replicas are damaged too, those offsets are yielded as a
+        `range` instead of a list.
+
+        Without `allows_gaps`, no offset may be left out, so skipped and damaged offsets raise NoSourceError. Any other
+        failure always raises NoSourceError.
         """
         is_compacted = self._replica.log.may_have_gaps
         while offset < end_offset:
@@ -157,10 +160,12 @@ class Peers:
         return good
 
     def _usable(self, records: Buffer, offset: int, end_offset: int, allows_gaps: bool) -> list[RecordBatch]:
-        """Returns the leading batches of a response that are intact, lie within the range, and fit this log's epochs.
+        """Returns the batches at the start of a fetch response that a repair can use. They must be intact, lie between
+        `offset` and `end_offset`, and agree with the local log's leader epochs.
 
-        If the first batch lies after the range, it is returned alone, to show that the broker has a gap there. Raises
-        NoSourceError if nothing is usable."""
+        If the response begins at or after `end_offset`, its first batch is returned alone. That tells the caller that
+        the other broker's log skips the wanted offsets. Raises NoSourceError if nothing is usable.
+        """
         log = self._replica.log
         usable = list[RecordBatch]()
         with suppress(DecodeError):

@@ -86,7 +86,8 @@ def _describe_blockage(replica: Replica) -> Blockage:
     """Returns the facts that `doctor` needs to suggest a remedy for a log's damaged records:
 
     - whether this is the partition's only replica;
-    - the offset up to which the operator could delete records to get rid of the damage, if that is an option.
+    - the offset after the last damaged record, if the operator could get rid of the damage by deleting all records
+      before that offset.
     """
     log = replica.log
     end_offset = log.holes[-1].end_offset
@@ -117,8 +118,8 @@ class RepairService:
         A follower that is still at the same offset in the next survey may be stuck at a damaged batch.
         """
         self._read: dict[TopicPartition, None] = {}
-        """The partitions that are queued for a damage check at the offset where they were last read. The dict is used
-        as an ordered set.
+        """The partitions whose last read position is still to be checked for damage, because a consumer may be stuck
+        there. The dict is used as an ordered set.
         """
         self._gaps: set[tuple[TopicPartition, int]] = set()
         self._missing: dict[str, str] = {}

@@ -1,10 +1,13 @@
 """Decides which logs may continue automatically after they have lost their first or last segments
 (storage/damage/lost_ends.py).
 
-Committed offsets and transactions may refer to the records in a log's last segments, and must be adjusted if those are
-lost. So that loss is accepted only while the node starts. The broker then registers without listing the log as intact
-(broker/node/run_state.py). The controller records a data loss, and the coordinators adjust transactions and offsets as
-after a power failure.
+Consumer offsets and transactions may refer to the records in a log's last segments, and must be adjusted if those
+records are lost. The adjustment begins when the broker registers, so such a loss is accepted only while the node
+starts:
+
+1. The broker registers without listing the log as intact (broker/node/run_state.py).
+2. The controller therefore records a data loss.
+3. The coordinators adjust transactions and consumer offsets, as they do after a power failure.
 """
 
 from __future__ import annotations

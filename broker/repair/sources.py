@@ -14,8 +14,8 @@ from storage.log import Log
 class Content(NamedTuple):
     """How many records a replica has in an offset range, and how much of the range it can read.
 
-    Instances compare as tuples, and the greater one is the better source for a repair. An intact replica ranks first.
-    Next comes the number of records, because a replica with fewer records may have lost some.
+    Instances compare as tuples, and the greater one is the better source for a repair. An intact replica ranks above a
+    damaged one. If that is a tie, the replica with more records ranks higher, because the other may have lost some.
     """
 
     is_intact: bool

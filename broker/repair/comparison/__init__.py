@@ -11,8 +11,9 @@
     service.py      compares the replicas that return
 
 A *digest* is a checksum of the records in a range of offsets. The scrubber computes digests from the reads that it does
-anyway (`storage/damage/digests.py`). The ranges are aligned, and the digests of adjacent ranges can be added up. So two
-replicas can be compared even if their segments, or the widths of their ranges, differ.
+anyway (`storage/damage/digests.py`). The ranges ignore segment boundaries. A wide range consists of whole narrow
+ranges, and its digest is the sum of their digests. So two replicas can be compared even if they have different
+segments, or use ranges of different widths.
 
 Different digests only show where to look. A difference is proven only by two different intact records at the same
 committed offset, so a missing record is never reported as a difference. Nothing here changes a log.

@@ -8,8 +8,9 @@ steps:
 2. The rest of the log is compared with every other replica, and matches too. This step waits for replicas that are down
    or out of sync.
 
-A record that cannot be read does not count as a match. So the difference stays while a broker with one of the differing
-records is down, or while retention has removed the offset from only some replicas.
+A record that cannot be read does not count as a match. So a difference stays unresolved while a broker that has one of
+the differing records is down. It also stays unresolved while retention has removed the offset from some replicas, but
+not from all.
 """
 
 from __future__ import annotations
@@ -111,7 +112,8 @@ class Differences:
     def list_known_or_suspected(self, name: TopicPartition, topic_id: Uuid) -> list[int]:
         """Returns the offsets at which a log differs or may differ from other replicas.
 
-        The list includes the offsets at which unfinished comparisons will resume.
+        After two replicas match again at one offset, the rest of their logs is still compared. While that comparison is
+        unfinished, the list includes the offset that it has reached.
         """
         known, replica = self._stored.get(str(name)), self._manager.find_by_id(topic_id, name.partition)
         offsets = [self._suspects[replica]] if replica in self._suspects else []
@@ -145,8 +147,9 @@ class Differences:
     async def note_copy(self, topic_id: Uuid, partition: int) -> None:
         """Records that this replica's log has been replaced with a copy of the leader's.
 
-        If the old log was known to differ from another replica, that difference counts as resolved only after the rest
-        of the log has been compared with the other replicas.
+        If the old log was known to differ from another replica, this starts comparing the new log with all other
+        replicas, from the differing offset on. The difference is resolved only if that comparison finds no other
+        differing record.
         """
         async with self._lock:
             replica = self._manager.find_by_id(topic_id, partition)
@@ -166,11 +169,12 @@ class Differences:
         history.choices = choices
 
     async def add(self, proofs: Proofs) -> None:
-        """Stores newly proven differences between two replicas. It also asks each partition's remaining replicas for
-        their records at the differing offset.
+        """Stores newly proven differences between this broker's replicas and another broker's. It then asks all
+        replicas of those partitions for their records at the differing offset, to learn which replica has which
+        version.
 
-        If a partition already has a stored difference, the new one does not replace it, because the old one may involve
-        a broker that is unreachable now.
+        Only one difference is stored per partition. A new difference does not replace a stored one, because the stored
+        one may involve a broker that is unreachable now.
         """
         if not proofs:
             return
@@ -227,8 +231,8 @@ class Differences:
         return -1 if replica is None else replica.state.partition_epoch
 
     def _is_replica_gone(self, known: Difference) -> bool:
-        """Whether this broker has deleted its replica of the partition whose replicas differ (`known`). A replica that
-        is offline or not loaded yet does not count as deleted.
+        """Whether this broker has deleted its replica of a partition. `known` is the stored difference between that
+        partition's replicas. A replica that is offline or not loaded yet does not count as deleted.
         """
         manager, name = self._manager, TopicPartition(known.topic, known.partition)
         if manager.find(*name) is not None:
@@ -247,10 +251,11 @@ class Differences:
         return self._new(replica, first.offset, {self._own_id: first.own_hash, **others})
 
     async def _check(self, due: Mapping[Replica, Difference]) -> None:
-        """Reads the record at each difference's offset from all replicas, and updates the stored hashes.
+        """Checks whether replicas that had different records still have them. For each difference in `due`, this reads
+        the record at the differing offset from all replicas, and updates the stored hashes of those records.
 
-        If the records no longer differ, this starts comparing the rest of the log. The difference counts as resolved
-        only after that comparison.
+        If the records now match, later records may still differ. So this starts comparing the rest of the log, and the
+        difference counts as resolved only after that comparison.
         """
         if not due:
             return
@@ -362,11 +367,11 @@ class Differences:
 
 
 def _find_rest(replica: Replica, ending: Difference, broker_id: int) -> range:
-    """Returns the offsets that must still be compared with broker `broker_id` before a difference counts as resolved.
+    """Returns the offsets of this replica that must still be compared with the replica on broker `broker_id`.
 
-    `ending` is a difference between replicas whose records at the differing offset match again, so that only the rest
-    of the log remains to be compared. The range is empty if the comparison with that broker is complete, or if the
-    broker got its replica after the comparison began.
+    `ending` describes an offset at which the replicas used to differ, and now match. That difference is resolved once
+    the rest of the log matches too. The range is empty if the comparison with that broker is complete, or if the broker
+    got its replica after the comparison began.
     """
     if ending.search_end is None or broker_id not in ending.search_offsets:
         return range(0)

@@ -49,9 +49,9 @@ class CompareReplicas(msgspec.Struct, frozen=True, tag=True, omit_defaults=True)
     scrub_rate: int | None = None
     """The rate in bytes per second of the caller's scrub, if a user requested that scrub. None for a scheduled scrub.
 
-    One command may start scrubs on all brokers, and the caller then wants the digests from the receiver's new scrub.
-    The receiver recognizes that case by its own scrub having the same rate. It answers `TryLater` until its digests are
-    ready.
+    One command may start scrubs on all brokers, with the same rate. The caller then wants the digests from the
+    receiver's new scrub, not older ones. So if the receiver is running a scrub with this rate, it answers `TryLater`
+    until that scrub has computed the digests.
     """
 
 

@@ -30,8 +30,8 @@ from storage.damage.range_reader import RangeDigest, RangeRecords, read_digest, 
 from storage.log import Log
 
 RANGE_BYTES: Final = 4 << 20
-"""The most bytes of its log that a broker reads to answer another broker's comparison query. The asking broker may read
-four times as much of its own log, so that its read can reach the same end offset.
+"""The most bytes of its log that a broker reads to answer another broker's comparison query. The asking broker then
+reads the same offsets from its own log. These may take more bytes there, so it may read four times as much.
 """
 CALL_BYTES: Final = 16 << 20
 """The most bytes that a broker reads to answer one comparison call, which can hold many queries. The remaining queries

@@ -42,11 +42,12 @@ class DigestComparison(NamedTuple):
 def find_comparable_end(replica: ReplicaFacts, leader_epoch: int, committed_end: int) -> int | None:
     """Returns the offset up to which a replica must have the same records as the leader of `leader_epoch`.
 
-    - If the replica is that leader, or the leader has accepted its log, all its committed records must match. Followers
-      learn the high watermark late, so this also uses `committed_end`, the committed offset that the caller knows.
+    - If the replica is that leader, or a follower that has fetched from it without diverging, all its committed records
+      must match. A follower learns the high watermark late, so the result may be as high as `committed_end`, the high
+      watermark that the caller knows.
     - Otherwise, if the replica is in the ISR, the records below its own high watermark must match.
-    - For any other replica, or one in another leader epoch, the result is None. An unclean election or a data loss may
-      have replaced even its committed records.
+    - If the replica is outside the ISR, or in another leader epoch, the result is None. After an unclean election or a
+      data loss, even its committed records may differ from the leader's.
     """
     if replica.leader_epoch != leader_epoch:
         return None
@@ -118,12 +119,12 @@ def update_hashes(
 
 
 def mark_removed(result: Result, offset: int, own_difference: int | None) -> Result:
-    """Returns `RemovedRecord` if `result` shows that a replica no longer has the record at `offset` that differed from
-    another replica's. Otherwise returns `result`.
+    """Returns `RemovedRecord` if a replica has lost a disputed record to retention or compaction. Otherwise returns
+    `result`, the result of reading the replica at `offset`.
 
-    `own_difference` is the offset at which this replica is known to differ, or None. Only at that offset is it certain
-    that the replica once had a record. At any other offset, a missing record may never have been there, for example in
-    a freshly copied log.
+    `own_difference` is the offset at which this replica's record was found to differ from another replica's, or None.
+    Only at that offset is it certain that the replica once had a record. At any other offset, a missing record may
+    never have been there, for example in a freshly copied log.
     """
     is_truncated = isinstance(result, Bounds) and offset >= result.log_end_offset
     is_removed = offset == own_difference and _lacks_offset(result, offset) and not is_truncated

@@ -45,10 +45,10 @@ BATCH_BYTES: Final = 256 << 20
 SMALL_END_BYTES: Final = 4 * RANGE_BYTES_MIN
 SMALL_END_SHARE: Final = 1 / 12
 START_SPREAD_S: Final = 2.0
-"""The expected maximum time between the starts of different brokers' scrubs, when one command requests them all.
+"""How much earlier another broker's scrub may start than this broker's, when one command requests both.
 
-A requested scrub wants fresh digests from the other brokers. It accepts those that were computed at most this long
-before it started.
+A scrub that a user has requested compares its digests (checksums) only with fresh digests from other brokers. Digests
+count as fresh if they were computed at most this long before the scrub started.
 """
 WAIT_MAX_S: Final = 600.0
 POLL_S: Final = 0.02
@@ -216,8 +216,10 @@ class PassComparison:
             attempts += 1
 
     def _plan(self, scrubbed: ScrubbedLog, other: Result) -> Search:
-        """Compares a log's digests with another broker's digests. Returns a search for a differing record, which covers
-        the offset ranges that must be read again.
+        """Compares the digests (checksums of offset ranges) of a local log with those of another broker's replica.
+
+        Digests cannot show which record differs. So this returns a `Search`, which reads the doubtful ranges again on
+        both brokers.
         """
         if not isinstance(other, KeptDigests):
             return _omit(Omission.NOT_IN_SYNC)

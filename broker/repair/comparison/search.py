@@ -54,10 +54,10 @@ class Search:
         return self._reads[-1] if self._reads else None
 
     def find_next_offset(self, wanted: range, searched_end: int) -> int | None:
-        """Returns the offset at which the next search must continue, or None if all of `wanted` has been compared.
+        """Returns the offset at which the comparison of two replicas must continue, or None if it is complete.
 
-        `wanted` is the whole range to compare, which can take several searches. `searched_end` is the end of the part
-        that this search was given.
+        `wanted` has all the offsets to compare. A long range takes several searches, and this search was given the
+        offsets up to `searched_end`. If this search has found a differing record, the result is that record's offset.
         """
         if self.proof is not None:
             return self.proof.offset
