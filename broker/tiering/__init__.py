@@ -10,7 +10,7 @@ locally. A node without an object store imports nothing from here. Read `manager
 A broker that has no object store configured may still host a tiered log. So that no remote records are lost, it never
 changes that log's start offset or the leader epochs of its remote part. This has consequences:
 
-- The broker refuses to trim the log or to move it between directories, with POLICY_VIOLATION.
+- The broker refuses to delete records from the log or to move the log between directories, with POLICY_VIOLATION.
 - It leaves a deleted topic's objects in the store.
 - While it is a follower, DeleteRecords requests time out.
 - It stays out of sync if it needs remote records to catch up.

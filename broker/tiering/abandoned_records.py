@@ -2,7 +2,8 @@
 
 The remote log metadata still lists the segments of the old store, and the log start offset still includes them. A
 consumer that reads their offsets gets errors. This module only reports those offsets and deletes nothing, because the
-operator might still copy the objects over from the old store. `doctor` suggests the command that trims the log instead.
+operator might still copy the objects over from the old store. For an operator who gives the records up, `doctor`
+suggests a command that moves the log start offset past them.
 
 Segments that are still on the local disk are uploaded again to the new store (`lost_copies.py`).
 """
@@ -43,8 +44,9 @@ class AbandonedRecords:
     def schedule(self, replica: Replica) -> None:
         """Queues a search for unreadable remote records at the start of a log that this broker leads.
 
-        The search runs once after the operator has accepted a new object store. It is repeated for as long as the log
-        starts with unreadable records.
+        Records can become unreadable when the operator accepts a new object store in place of the old one. So each log
+        is searched once after that. If the log starts with unreadable records, the search is repeated until they are
+        readable again or deleted.
         """
         store_id = self._context.config.barnabas_tiered_accept_store
         if not store_id or not replica.state.is_leader or not self._context.guards.may_write():

@@ -36,10 +36,12 @@ class Guards(Protocol):
         """
 
     def earliest_ms(self) -> int:
-        """Returns the lowest timestamp that this broker may write into a DELETE_STARTED event.
+        """Returns the lowest timestamp that this broker may write into a remote segment's DELETE_STARTED event. That is
+        the timestamp that a backup point would get now, or 0 without a backup.
 
-        `may_delete` keeps a segment's objects for some time after that timestamp, because the backup may still need
-        them. If this broker's clock is behind and its own time were written, the objects would be deleted too early.
+        Backup points that are older than the event may still need the segment, so `may_delete` keeps its objects until
+        those points have expired. If this broker's clock is behind, its own time would make the event look older than
+        it is, and the objects would be deleted too early.
         """
 
     def damaged_segments(self) -> Iterable[Uuid]:

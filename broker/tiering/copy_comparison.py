@@ -55,8 +55,11 @@ class CopyComparison:
         self._is_store_failing = False
 
     async def run(self, differing_offset: int) -> ComparedCopies:
-        """Compares the local log with its remote copies, and returns the offset ranges that differ or could not be
-        checked. The whole local log is compared, because `differing_offset` need not be the first difference.
+        """Compares the local log with its remote segments, and returns the offset ranges that differ or could not be
+        checked.
+
+        `differing_offset` is an offset at which the partition's replicas have different records. They may differ at
+        earlier offsets too, so the whole local log is compared.
         """
         log, clock = self._log, self._context.clock
         until_s = clock.monotonic() + LOAD_WAIT_S

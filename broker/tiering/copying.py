@@ -92,8 +92,8 @@ class SegmentCopier:
         self._error_throttle = LogThrottle(ERROR_INTERVAL_S)
         self._waiting_since_s: dict[Replica, float] = {}
         self._producers: dict[Replica, KnownProducers] = {}
-        """The producer state at the end of each replica's last copied segment. An entry is kept only until the copy of
-        the replica's next segment begins.
+        """The producer state at the end of each replica's last copied segment. The copy of the next segment takes the
+        entry, and uses it if that segment's producer snapshot file is missing and must be rebuilt.
         """
 
     def schedule(self, replica: Replica) -> None:

@@ -16,8 +16,9 @@ from storage.remote.segment_metadata import RemoteSegment
 ATTEMPTS_MAX: Final = 20
 """After this many failed uploads of one segment, a new attempt reuses the remote segment id of the oldest attempt.
 
-That is safe only once the oldest attempt can no longer complete late. With the default retry intervals, this many
-attempts take long enough for that.
+An upload that timed out may still reach the store later, and overwrite the objects of an attempt with the same id. So
+the new attempt must wait until the oldest one can no longer arrive. With the default retry intervals, that time has
+already passed after this many attempts.
 """
 
 

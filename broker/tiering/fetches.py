@@ -9,8 +9,8 @@ A kept result takes space in the disk cache, and its consumer may never come bac
 for space, the results of consumers that seem gone are dropped. A consumer seems gone when it has not fetched for twice
 its longest pause so far.
 
-A slow consumer may lose its first result this way. Its next fetch then shows how long it pauses, and the next result is
-kept long enough.
+At first, nothing is known about a consumer's pauses, so the first result of a slow consumer may be dropped. Its next
+fetch then shows how long it pauses, and the repeated read's result is kept long enough.
 
 Counterpart: DelayedRemoteFetch, RemoteLogReader.
 """
@@ -42,8 +42,11 @@ because a fetch rereads all its partitions if one of them had to wait for the di
 """
 SWEEP_S: Final = 1.0
 KNOWN_MAX: Final = 20_000
-"""The size limit for each of three collections of remote reads: reads that wait to start, finished reads that no fetch
-has used yet, and abandoned reads that are still remembered.
+"""The most remote reads that each of these three collections may hold:
+
+- the reads that wait to start;
+- the finished reads whose result no fetch has used yet;
+- the reads that were dropped because their consumer seemed gone.
 """
 BLOCKS_PER_READ: Final = 2
 """The number of cache blocks that a running remote read reserves. The read needs at least its first record batch in the

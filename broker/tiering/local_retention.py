@@ -7,8 +7,9 @@ permission to read. So every replica checks each copy itself, just before it del
 If a copy is missing or wrong, the leader uploads the segment again. The first copy stays in the metadata, because it
 may still exist in a different store.
 
-Local retention also closes an active segment that is past the local retention limit. If a copied segment has a
-timestamp in the future, its age is taken from the file's modification time instead.
+Local retention also rolls the active segment if it is past the local retention limit. A segment's age normally comes
+from its records' timestamps. If a segment that is already in the store has a timestamp in the future, the file's
+modification time is used instead.
 
 Apache Kafka does not check the copies, and relies on the metadata alone.
 """

@@ -44,8 +44,8 @@ from storage.remote.segment_metadata import SegmentEvent, SegmentState
 logger = logging.getLogger(__name__)
 
 SHORTEST_PAUSE_S: Final = 1.0
-"""The minimum pause between two rounds of tiering work, if a metadata change triggers the second round. If the
-configured interval between rounds is shorter, that interval applies instead.
+"""The minimum pause between two rounds of tiering work. Rounds run periodically, but a metadata change starts the next
+round early, after this pause. If remote.log.manager.task.interval.ms is shorter, it applies instead.
 """
 
 

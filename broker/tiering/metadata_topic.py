@@ -4,8 +4,9 @@ A write returns once the broker's own reader has read the events back and applie
 anything uncommitted. A retried write may be stored twice, and the duplicate may even follow later writes. The state
 ignores such duplicates.
 
-The topic ignores `compact` in `cleanup.policy`. Its records are synced to disk before they are committed, so a power
-failure cannot lose the metadata of a copy whose local segment has been deleted.
+The topic is never compacted, even if its `cleanup.policy` says so. Its records are synced to disk before they are
+committed. A local segment is deleted once the record of its remote copy is committed, so a power failure must not lose
+that record.
 
 Counterpart: TopicBasedRemoteLogMetadataManager, ProducerManager, RemoteLogMetadataTopicPartitioner.
 """

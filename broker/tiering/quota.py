@@ -1,10 +1,10 @@
 """A rate limit in bytes per second, for all segment uploads or for all remote reads.
 
-It is a token bucket whose balance may become negative. So after a large segment, the next transfer waits until the
-whole segment is paid for.
+It is a token bucket whose balance may become negative. For example, at 1 MB/s, a segment of 100 MB delays the next
+transfer by up to 100 seconds.
 
-Counterpart: RLMQuotaManager, which forgets a transfer when its sample window ends. Kafka therefore transfers one
-segment per window, however low the limit is.
+Counterpart: RLMQuotaManager, which forgets a transfer when its sample window ends. Kafka therefore transfers at least
+one segment per window, however low the limit is.
 """
 
 from __future__ import annotations

@@ -176,10 +176,11 @@ class RemoteLogReader:
 
     @contextmanager
     def _skipping_replaced(self, replica: Replica, segment: RemoteSegment, damaged: set[Uuid]) -> Iterator[None]:
-        """A context manager for reading `segment`. It suppresses DamagedCopyError if other remote segments have all the
-        records of `segment`.
+        """A context manager for reading `segment`. If the read raises DamagedCopyError, the segment's id is added to
+        `damaged`.
 
-        The id of a damaged segment is added to `damaged`, whether or not the error is suppressed.
+        The error is then suppressed if other remote segments have the same records, so that the caller can read those
+        instead.
         """
         try:
             yield

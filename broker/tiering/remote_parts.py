@@ -72,10 +72,11 @@ class RemoteParts:
         await self._apply(replica, part)
 
     def _inputs(self, replica: Replica) -> tuple[object, ...]:
-        """Returns the values on which the comparison of a log with its remote segments depends. If they change, the log
-        is compared again.
+        """Returns values that show whether a log must be compared with its remote segments again. The caller repeats
+        the comparison whenever the values change.
 
-        New uploads and this replica's own deletions are left out, because they do not require a new comparison.
+        The values do not change when a segment is uploaded, or when this replica deletes one, because neither needs a
+        new comparison.
         """
         log, state = replica.log, self._metadata.state
         deleted_end = state.deleted_ends.get(key_of(replica), 0)

@@ -43,8 +43,9 @@ class SegmentFiles(NamedTuple):
 class KnownProducers(NamedTuple):
     """The producer snapshot at `offset`, kept in memory after the segment that ends there was copied to remote storage.
 
-    If the next segment's snapshot file is missing, it is rebuilt from this snapshot and that one segment. Otherwise,
-    when many files in a row are missing, every rebuild would start from the same old file, which takes quadratic time.
+    The copy of the next segment needs a producer snapshot too. If that snapshot's file is missing, it is rebuilt from
+    this snapshot and the batches of that one segment. Without this class, each rebuild would start from the last file
+    that exists. If many files in a row were missing, the rebuilds would take quadratic time.
     """
 
     offset: int

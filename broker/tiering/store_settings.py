@@ -1,7 +1,8 @@
 """Turns `barnabas.tiered.url` and Aiven's `rsm.config.*` keys into a store location, a format and cache limits.
 
 Incomplete credentials, such as a key id without a secret key, are an error. An AWS credentials file is read again every
-10 seconds. Without the permission to list an S3 bucket, a missing object looks like a denied request.
+10 seconds. If the credentials do not allow listing the S3 bucket, S3 answers a request for a missing object with
+"access denied" instead of "not found".
 """
 
 from __future__ import annotations
@@ -94,8 +95,8 @@ def store_settings(config: NodeConfig) -> StoreSettings:
 def _block_bytes(cache_bytes: int) -> int:
     """Returns the block size for a cache of `cache_bytes` bytes.
 
-    A smaller cache gets smaller blocks. The exception is a cache that is too small to be of any use. It gets the
-    largest blocks, because each block costs one request to the store.
+    A small cache gets smaller blocks, so that it can hold several. But each block costs one request to the store. So a
+    cache that is too small to be of any use gets the largest blocks, which need the fewest requests.
     """
     return _BLOCK_BYTES_MAX if cache_bytes < _CACHE_BYTES_MIN else min(_BLOCK_BYTES_MAX, cache_bytes // _BLOCKS_MIN)
 
