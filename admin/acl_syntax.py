@@ -109,10 +109,10 @@ def entries(wanted: AclSpec, permission: Permission, host: str) -> dict[Pattern,
 
 
 def _is_for_others(word: str, pattern: Pattern, wanted: AclSpec) -> bool:
-    """Whether to skip the role `word` (`produce` or `consume`) for one resource of an ACL command with several roles.
+    """Whether the role `word` is meant for another resource of the same ACL command, and not for `pattern`.
 
-    For example, take `produce,consume topic orders group readers`. `produce` is meant for the topic, so it is skipped
-    for the group.
+    A role is `produce` or `consume`. For example, in `produce,consume topic orders group readers`, `produce` is meant
+    only for the topic. So the result is True for `produce` and the group.
     """
     return (
         word in ROLES

@@ -1,7 +1,7 @@
 """Detects ACLs that can never match a request, although a cluster accepts them without an error.
 
-Principals and hosts are compared literally, so a host name instead of an IP address matches nothing. Neither does a
-principal that lists two users. The commands reject such an ACL and suggest the correct form.
+Brokers compare principals and hosts literally. So an ACL never matches if it has a host name instead of an IP address,
+or two users in one principal. The commands reject these mistakes and suggest the correct form.
 """
 
 from __future__ import annotations

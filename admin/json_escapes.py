@@ -36,11 +36,13 @@ def readable_json(data: bytes, depth: int = DEPTH_MAX) -> bytes:
 
 
 def unescaped_forms(values: Sequence[bytes]) -> Iterator[bytes]:
-    """Yields copies of `values` with JSON escapes decoded, so that a search for `é` also finds its escaped form.
+    """Yields the text of `values` with JSON escapes decoded, so that a search for `é` also finds its escaped form.
 
-    Each copy is all `values` joined by zero bytes. A JSON string can itself contain JSON, so escapes can be nested. The
-    first copy has one level of escapes decoded, the second copy has two levels decoded, and so on. The last copy is the
-    text that the user sees (`readable_json`). It is left out if it cannot differ from the earlier copies.
+    Each yielded item has all `values`, joined by zero bytes. A JSON string can itself contain JSON, so escapes can be
+    nested. The first item has one level of escapes decoded, the second has two levels decoded, and so on.
+
+    The user sees yet another form (`readable_json`), in which only some escapes are decoded. That form is yielded last,
+    if it can differ from the others.
     """
     joined = b"\0".join(values)
     form = joined

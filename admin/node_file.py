@@ -1,8 +1,8 @@
 """Derives client properties from a node's server.properties, to connect and authenticate as that node.
 
-A node's file has no `security.protocol`. So this module finds the listener that an address belongs to. It takes that
-listener's protocol from `listener.security.protocol.map`, and uses the listener's keys, certificates and JAAS
-configuration.
+A client needs `security.protocol`, but server.properties has only a protocol per listener. So this module first finds
+the listener to which the client will connect. It then takes that listener's protocol from
+`listener.security.protocol.map`, and uses the listener's keys, certificates and JAAS configuration.
 """
 
 from __future__ import annotations

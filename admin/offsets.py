@@ -84,8 +84,8 @@ def resolve_offsets(
 ) -> Offsets:
     """Converts a position such as `start`, `-10` or `@2h` to an offset in each partition, clamped to the log's range.
 
-    With `reads_committed`, the last stable offset counts as the end of the log. Reading then never begins in the middle
-    of an open transaction.
+    With `reads_committed`, the last stable offset counts as the end of the log. For example, `-10` then means 10
+    records before that offset, and cannot point into a transaction that is still open.
     """
     isolation = int(reads_committed)
     match where.kind:

@@ -128,7 +128,8 @@ def _unread_ranges(
 ) -> list[_Range]:
     """Splits a partition's undelivered records, from offset `start` on, into two ranges: ready, and still delayed.
 
-    `young` has each partition's first offset whose delivery delay has not passed yet.
+    A share group can delay the delivery of new records. `young` says, for each partition, at which offset the records
+    begin that are still too new to deliver.
     """
     end = max(start, lag.end or 0)
     middle = min(max(start, young.get(lag.partition, end)), end)

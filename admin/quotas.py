@@ -62,8 +62,8 @@ def parse_entity(words: Sequence[str]) -> tuple[dict[str, str | None], list[str]
 def format_quota(value: float) -> float:
     """Returns a quota value for display, as an integer if it is whole.
 
-    The cluster stores quotas as doubles, so the largest Java long comes back rounded up. This function rounds it down
-    again.
+    The cluster stores quotas as doubles, so a quota of 2**63 - 1 (the largest Java long) comes back as 2**63. This
+    function returns the original value for it.
     """
     return min(round(value), LONG_MAX) if value == round(value) else value
 

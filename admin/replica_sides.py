@@ -41,9 +41,9 @@ class KeepPlan(NamedTuple):
     source: int
     """The broker whose replica is kept. It leads the partition while the other brokers copy its log."""
     order: list[int]
-    """The order of the partition's replica list while the other brokers copy the kept log.
+    """The partition's replica list for the time in which the other brokers copy the log of `source`.
 
-    `source` is first, so that a preferred leader election cannot take its leadership away.
+    `source` is first, so that it stays the leader even after a preferred leader election.
     """
     copied: list[int]
     """The brokers that must copy their replica again from `source`, in the order in which they do so."""
@@ -59,9 +59,11 @@ def group_reports(rows: Iterable[ReplicaDifference]) -> Reports:
 
 
 def find_ending(rows: Collection[ReplicaDifference]) -> dict[TopicPartition, int]:
-    """Returns the partitions in which a reported difference between replicas is gone, but the comparison continues.
+    """Returns the partitions whose replicas seem to be repaired, but are not fully verified yet.
 
-    Each partition maps to the offset up to which the brokers have compared its replicas.
+    Suppose that replicas differed at offset 100, and now agree there. Later offsets may still differ, so the brokers
+    keep their report open while they compare the rest of the log. Each partition in the result maps to the offset that
+    this comparison has reached.
     """
     reports = group_reports(rows)
     ending: dict[TopicPartition, int] = {}
@@ -124,9 +126,9 @@ def plan_keep(
 
 
 def describe_tiered_records(name: TopicPartition, broker: int, reply: RecopyReply) -> Iterator[str]:
-    """Yields messages that list the offsets at which tiered storage has, or may have, the discarded replica's records.
+    """Yields messages about the offsets at which tiered storage still has, or may have, the wrong records.
 
-    The discarded replica is the one that `keep-replica` replaces.
+    The wrong records are those of the replicas that `keep-replica` discards.
     """
     for ranges, verb in (
         (reply.wrong_offsets, "has"),
@@ -143,8 +145,8 @@ def describe_tiered_records(name: TopicPartition, broker: int, reply: RecopyRepl
 def describe_other_holders(topic: str, *, is_tiered: bool, has_backup: bool, stores_choices: bool) -> Iterator[str]:
     """Yields warnings that records discarded by `keep-replica` may still exist elsewhere.
 
-    Consumers, tiered storage and the backup can have copies. `stores_choices` is True if the brokers will upload the
-    kept logs to the backup again. Brokers of release 0.6 do not upload them.
+    Consumers, tiered storage and the backup can have copies. `stores_choices` is True if the brokers will correct the
+    backup, by uploading the log that the user has chosen to keep. Brokers of release 0.6 cannot do that.
     """
     yield f"{topic}: {_READERS.get(topic, 'Consumers may already have read the other records.')}"
     if is_tiered:

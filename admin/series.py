@@ -43,8 +43,8 @@ class _Step(NamedTuple):
     lost_brokers: tuple[int, ...] = ()
     """The brokers in `missing_brokers` that may have been running, but whose recorded data is lost or unreachable.
 
-    The consumer group metrics are incomplete only if there are such brokers. Any other broker in `missing_brokers` was
-    down, so it coordinated no groups and had no group metrics to record.
+    This distinction matters for the consumer group metrics. A broker that was down coordinated no groups, so no group
+    metrics are missing. A broker in this list may have coordinated some, so the group metrics are incomplete.
     """
     down_brokers: tuple[int, ...] = ()
     """The brokers that are known to have been down or fenced for part of this time step."""
@@ -61,8 +61,8 @@ class ClusterSeries:
     ) -> None:
         """Combines the brokers' replies, of which there must be at least one.
 
-        The brokers' clocks determine where the series end. If `window_ms` is given as (start, end), only the data
-        points that overlap this period are kept.
+        The series end at the current time by the brokers' clocks, not by this machine's clock. If `window_ms` is given
+        as (start, end), only the data points that overlap this period are kept.
         """
         self._is_total = call.name is None
         self._is_by_minute = call.resolution == MINUTES
@@ -128,12 +128,12 @@ class ClusterSeries:
     def _is_joining(self, broker: int, at_ms: int, *, has_point: bool) -> bool:
         """Whether `broker` is new, and joins the cluster during the time step that begins at `at_ms`.
 
-        This is the case if the broker started for the very first time during the step, and did not restart during the
-        step.
+        A broker joins in the step in which it starts for the very first time. If it also restarts in that step, the
+        result is False.
 
-        A new broker registers first, and begins to record metrics shortly afterwards. The step can end between the two,
-        and the broker then has no data for the step (`has_point` is False). In that case, a first start shortly after
-        the step counts too.
+        `has_point` says whether the broker recorded data for the step. A new broker records its start shortly after it
+        registers, so it can be registered in one step and have its first data in the next. If `has_point` is False, a
+        first start shortly after the step therefore counts too.
         """
         if (reply := self.replies.get(broker)) is None or not reply.starts_ms:
             return False

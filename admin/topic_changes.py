@@ -55,9 +55,9 @@ def check_added_partitions(client: Client, added: Mapping[str, range | None]) ->
     Call this before adding the partitions. `added` has each topic's new partition numbers, or None if they are not
     chosen yet.
 
-    There is no warning for a group that subscribes to the topic and has committed offsets in it, if its coordinator
-    runs Barnabas. The coordinator commits the start offset of each new partition for such a group, so the group skips
-    nothing.
+    A group with `auto.offset.reset=latest` skips whatever is written to a new partition before the group starts reading
+    it. A Barnabas coordinator prevents that by committing the new partition's start offset for the group. It does so
+    for groups that subscribe to the topic and have committed offsets in it, so these groups get no warning.
     """
     if not added:
         return {}

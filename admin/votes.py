@@ -41,11 +41,11 @@ class VoterStatus(NamedTuple):
     def back(self) -> list[VoterKey]:
         """The controllers that are running again with a new disk, but are not voters yet.
 
-        The quorum lists such a controller twice under one node id. Its new directory id is an observer, and its old
-        directory id is a voter that is down or lagging.
+        The quorum lists such a controller twice under one node id: as an observer with its new directory id, and as a
+        voter with its old one. That voter is down or lagging.
 
-        An observer can also share its node id with a healthy voter. The observer is then an old machine that was
-        replaced, which the quorum keeps listing for five minutes. It is not included.
+        If the voter with the same node id is healthy, the observer is left out. It is then only the stale entry of a
+        replaced machine, which the quorum keeps listing for five minutes.
         """
         return sorted(each for each in self.observers if each.id in self.silent)
 
@@ -61,8 +61,8 @@ class VoterStatus(NamedTuple):
 
         Raises UnreachableError if `new` has not caught up with the quorum yet.
 
-        If a voter has the same node id as `new`, that voter will have to be removed first. Raises ClientError if the
-        quorum would have no majority without that voter.
+        After a disk replacement, the node is still a voter under its old directory id. That old voter must be removed
+        before `new` is added. Raises ClientError if the removal would leave the quorum without a majority.
         """
         if new not in self.caught_up:
             raise UnreachableError(f"Controller {new.id} has not caught up with the quorum: is it running?")

@@ -1,8 +1,8 @@
 """Replacement addresses for brokers whose advertised addresses are unreachable from this process.
 
-For example, a script runs one of Kafka's old tools with `--zookeeper` in one container, and the broker in another
-container advertises `localhost`. That worked, because the old tool talked only to ZooKeeper. The Barnabas command that
-replaces the tool must connect to the broker, and cannot do so at `localhost`.
+For example, a broker in one container advertises `localhost`. A script in another container runs one of Kafka's old
+tools with `--zookeeper`. The old tool talked only to ZooKeeper, so the broker's address did not matter. Barnabas's
+version of the tool must connect to the broker, and needs another address than `localhost` for that.
 """
 
 from __future__ import annotations

@@ -40,9 +40,8 @@ def advising_for(
 
     The options apply until the `with` block ends.
 
-    Commands find some configuration files by themselves: a profile, and the generated admin.properties. If
-    `command_config` is one of these, pass a description of the file as `saved_as`. Suggested commands then omit
-    --command-config.
+    A suggested command needs no --command-config if it would find the file by itself. That is true for a profile, and
+    for the generated admin.properties. To leave the option out, pass a description of the file as `saved_as`.
     """
     _given.append(_ConnectionOptions(bootstrap, command_config, profile, saved_as, is_default_node))
     try:

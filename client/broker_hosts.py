@@ -43,8 +43,9 @@ def read_inter_broker_host(settings: Mapping[str, str | None], listed: Address) 
 def complete_hosts(listed: Mapping[int, str], reported: Mapping[int, str | None]) -> dict[int, str | None]:
     """Returns the host of each broker's inter-broker listener, or None where it is unknown.
 
-    `reported` has the inter-broker hosts that are known. `listed` has the hosts in the client's Metadata response. If
-    every known inter-broker host equals its listed host, the same is assumed for the remaining brokers.
+    `reported` has the inter-broker hosts of the brokers that could be asked. `listed` has the hosts of all brokers in
+    the client's Metadata response. If the two agree wherever both are known, the brokers evidently use one host for
+    both listeners. The missing hosts are then taken from `listed`.
     """
     are_same = all(host in (None, listed[broker]) for broker, host in reported.items())
     return {broker: host if are_same else reported.get(broker) for broker, host in listed.items()}

@@ -43,10 +43,10 @@ def describe_configs(
 ) -> dict[Resource, list[Entry]]:
     """Returns the settings of each resource, or only the settings named in `keys`.
 
-    Describe only one broker per call, because each broker must be asked for its own settings. For topics, `to` chooses
-    the broker to ask. A setting that a topic does not override shows that broker's default.
+    `resources` may include at most one broker, because each broker must be asked for its own settings.
 
-    With `skips_deleted`, unknown topics are left out instead of causing an error.
+    For topics, `to` chooses the broker to ask. The choice can matter: where a topic does not override a setting, the
+    result has that broker's default. With `skips_deleted`, unknown topics are left out instead of causing an error.
     """
     if not resources:
         return {}

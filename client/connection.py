@@ -368,9 +368,10 @@ class Connection:
     def _transfer(self, operation: Callable[[A], T], argument: A, deadline: Deadline) -> T:
         """Calls `operation(argument)`, a socket send or receive, with the time left until `deadline` as its timeout.
 
-        Sending a large request over a slow network can take longer than the deadline allows. So the deadline is
-        extended whenever the kernel reports that the node has acknowledged more bytes. The return of `send` does not
-        show such progress, because the kernel buffers megabytes.
+        A large request on a slow network can take longer than the deadline allows, and should not fail while it makes
+        progress. `send` cannot show that progress, because it returns once the data is in the kernel's buffer, which
+        holds megabytes. So this method asks the kernel how many bytes the node has acknowledged, and extends the
+        deadline whenever that number grows.
         """
         while self._acked_bytes is not None:
             self._socket.settimeout(min(self._left(deadline.until_s), PROGRESS_CHECK_S))

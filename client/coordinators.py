@@ -1,8 +1,8 @@
 """Finds out whether a list of groups or transactions is complete.
 
-Each broker lists the groups or transactions that it coordinates. They are stored in an internal topic, such as
-`__consumer_offsets`. If a partition of that topic has no leader, the groups or transactions in that partition are
-missing from the list, and no broker reports an error. Apache Kafka's admin client has no such check.
+Groups are stored in the internal topic `__consumer_offsets`, and each broker lists only the groups in the partitions
+that it leads. If a partition has no leader, its groups are missing from the list, and no broker reports an error. The
+same holds for transactions and their internal topic. Apache Kafka's admin client does not check for this.
 
 Commands that need the whole list, such as `group export`, wait for the partition to get a leader, and fail if it gets
 none. The check works only if the user may describe the internal topic.

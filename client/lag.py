@@ -54,8 +54,8 @@ class TotalLag(NamedTuple):
 def sum_lag(group: Group, partitions: Sequence[PartitionLag]) -> TotalLag:
     """Adds up a group's lag over `partitions`, the result of `describe_full_lag`.
 
-    A group without offsets and members has an unknown lag, not a lag of 0. Nothing shows which topics such a group
-    reads, and its consumers may have crashed before their first commit.
+    If a group has neither committed offsets nor members, `partitions` is empty. The lag is then unknown rather than 0.
+    The group's consumers may have crashed before their first commit, leaving records unread.
     """
     has_known_topics = bool(partitions) or group.other_protocol is not None
     is_whole = has_known_topics and all(each.lag is not None for each in partitions)
@@ -112,9 +112,11 @@ def _with_sharers(reach: Sequence[PartitionLag], members: Sequence[Member]) -> l
 
 
 def partitions_of(client: Client, group: Group, known: Collection[TopicPartition]) -> dict[TopicPartition, int | None]:
-    """Returns all partitions of the topics that a group reads, each with its leader's id or None.
+    """Returns all partitions of the topics that a group reads. Each maps to its leader's id, or None if it has none.
 
-    A group's topics are those of the partitions in `known`, and all topics that a member subscribes to, is assigned, or
-    is about to be assigned.
+    These topics count:
+
+    - The topics of the partitions in `known`.
+    - The topics that a member subscribes to, is assigned, or is about to be assigned.
     """
     return leaders(client, {each.topic for each in known}.union(*(member.topics for member in group.members)))

@@ -63,8 +63,8 @@ def leader_sizes(
 ) -> dict[TopicPartition, int]:
     """Returns the size in bytes of each partition on its leader. Partitions whose size is not reported are left out.
 
-    By default the requests list the wanted partitions. With `asks_for_all`, they ask for all partitions instead, which
-    makes the requests smaller.
+    By default, each request lists the wanted partitions. With `asks_for_all`, a request has no list and so is smaller,
+    and the broker reports all of its partitions. The result is the same.
     """
     brokers = sorted({leader for leader in leaders.values() if leader is not None})
     found, _ = describe_log_dirs(client, brokers, None if asks_for_all else leaders.keys())
@@ -81,8 +81,8 @@ def move_to_directories(
 ) -> dict[TopicPartition, RefusedError]:
     """Starts to move a broker's replicas to the log directories in `paths`. Returns the errors of the rejected moves.
 
-    REPLICA_NOT_AVAILABLE means that the broker does not have the replica yet, and will create it in the requested
-    directory.
+    The error REPLICA_NOT_AVAILABLE is not a failure. The broker does not have the replica yet, but remembers the
+    requested directory, and uses it when the replica is created.
     """
     from protocol.messages.alter_replica_log_dirs import AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse
 

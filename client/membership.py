@@ -22,9 +22,10 @@ from protocol.messages.sync_group import SyncGroupRequest, SyncGroupResponse
 R = TypeVar("R", JoinGroupResponse, SyncGroupResponse, HeartbeatResponse)
 
 LOOKUPS_BEFORE_TOPIC: Final = 8
-"""How many coordinator lookups may fail before the client suspects that `__consumer_offsets` cannot be created.
+"""How many coordinator lookups may fail before `Membership.others` checks whether `__consumer_offsets` exists.
 
-The cluster may have too few brokers for that topic.
+A cluster with too few brokers cannot create that topic, so the lookups would fail forever. On a secured cluster, the
+check is put off this long because an authorizer may log it as a denial.
 """
 
 
@@ -62,7 +63,7 @@ class Membership:
     def others(self) -> list[bytes]:
         """Returns the protocol metadata of the group's other members, that is, those with another instance id.
 
-        During a rebalance, the coordinator does not report the members' metadata.
+        While the group is rebalancing, each item is empty, because the coordinator does not report the metadata then.
         """
         group = self._options.group
         try:

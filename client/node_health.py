@@ -26,8 +26,8 @@ class UnreachableListener(NamedTuple):
 def ask_health(client: Client, broker: int) -> HealthStatus | None:
     """Returns a broker's health status, or None if the broker has none or denies the request.
 
-    Apache Kafka and older Barnabas releases have no health status. Such brokers may deny the request even to a user who
-    may describe the cluster.
+    Apache Kafka and older Barnabas releases have no health status. A denial is not treated as an error, because these
+    brokers may deny the request even to a user who may describe the cluster.
     """
     try:
         return next(iter(ask_status(client, broker, HEALTH_STATUS_KEY, HealthStatus)), None)
@@ -38,8 +38,8 @@ def ask_health(client: Client, broker: int) -> HealthStatus | None:
 def find_unreachable(reports: Mapping[int, HealthReport], after_ms: int) -> list[UnreachableListener]:
     """Returns the listeners that at least one node has been unable to reach for `after_ms`.
 
-    If several nodes report the same listener, the result has the details from only one report. It prefers the report of
-    a node that was able to reach the listener in the past.
+    Each listener appears once, with the ids of all nodes that cannot reach it. Its details come from the report of one
+    of these nodes, preferably one that could reach the listener earlier.
     """
     failures: dict[tuple[int, str], dict[int, ListenerHealth]] = {}
     for witness, report in reports.items():

@@ -46,8 +46,9 @@ def leaders(client: Client, topics: Collection[str], operation: str = "describe"
 
     Topics that do not exist are left out.
 
-    If access is denied, the error tells the user to get the permission `operation`. This request needs only Describe.
-    But a caller that goes on to read should pass `read`: Read implies Describe, so one ACL then allows both steps.
+    `operation` affects only the error message if access is denied: it is the permission that the user is told to get.
+    The lookup itself needs only Describe. A caller that will read the topics next should pass `read`, because Read
+    includes Describe, and the user then needs to add only one ACL.
     """
     wanted = [MetadataRequest.MetadataRequestTopic(name=name) for name in sorted(topics)]
     request = MetadataRequest(topics=wanted, allow_auto_topic_creation=False)
@@ -176,7 +177,9 @@ def find_unusable(ends: EndOffsets) -> list[TopicPartition]:
 def find_blocked(high_watermarks: EndOffsets, last_stable: EndOffsets) -> list[TopicPartition]:
     """Returns the partitions in which a transaction is open, in sorted order.
 
-    The high watermarks must have been read first, or records written in between would look like an open transaction.
+    These are the partitions whose last stable offset is below the high watermark. The caller must fetch
+    `high_watermarks` before `last_stable`. In the opposite order, an ordinary write between the two requests would look
+    like an open transaction.
     """
     found = []
     for topic, ends in high_watermarks.items():

@@ -63,9 +63,10 @@ class FetchConfig(NamedTuple):
     creates_topics: bool = False
     """Whether the cluster may auto-create a missing topic."""
     idle_wait_ms: int = 0
-    """The upper limit for a fetch request's maximum wait. The reader doubles the wait after each empty response.
+    """The longest time for which a fetch may ask the broker to wait, while there are no new records.
 
-    A long wait adds no latency, because a broker responds as soon as a record arrives.
+    Fetches start with a wait of `max_wait_ms`. Each empty response doubles the wait, up to this limit. A long wait adds
+    no latency, because a broker responds as soon as a record arrives.
     """
     prefetches: bool = True
     """Whether the next fetch is sent before the caller has processed the previous response. The early fetch is wasted
@@ -180,8 +181,9 @@ class Reader:
     def read(self, timeout_s: float) -> list[Fetched]:
         """Returns the fetched data. If there is none yet, waits up to `timeout_s`.
 
-        A partition's non-retriable error is returned as a `Fetched` too, and the reader drops that partition. A missing
-        topic is reported but not dropped, because it may still be created. Raises ClientError if authentication fails.
+        If a partition has a non-retriable error, the result has a `Fetched` with that error, and the reader stops
+        reading the partition. A missing topic gives an error too, but the reader keeps trying, because the topic may
+        still be created. Raises ClientError if authentication fails.
         """
         fetched = self._find_brokers()
         self._resolve_offsets()
@@ -357,10 +359,10 @@ class Reader:
     def _is_in_the_way(self, link: _BrokerConnection, positions: Mapping[TopicPartition, int]) -> bool:
         """Whether a fetch request in flight would delay reading from the offsets in `positions`.
 
-        While a broker has no new records, the reader may send fetches that wait longer than `max_wait_ms`. If the
-        caller then seeks or adds a partition, the next fetch would have to wait for the long one to end. So the result
-        is True if a long fetch is in flight that does not ask for all of `positions`. A fetch cannot be cancelled, so
-        the connection must then be closed.
+        While a broker has no new records, the reader sends fetches that wait longer than `max_wait_ms`. Suppose that
+        the caller seeks, or adds a partition, during one of these long fetches. That fetch does not ask for the new
+        positions, and the next fetch cannot be sent until it ends. The result is then True. A fetch cannot be
+        cancelled, so the connection must be closed.
         """
         is_long = link.sent is not None and link.wait_ms > self._config.max_wait_ms
         return is_long and not positions.items() <= link.asked.items()

@@ -40,9 +40,10 @@ class Settings(NamedTuple):
     security: Outgoing = OPEN
     """The TLS settings, such as the trust store, and the credentials."""
     has_fixed_deadlines: bool = False
-    """Whether timeouts stay fixed even while data is being transferred.
+    """Whether a request times out at its deadline even while its data is still being transferred.
 
-    This is set if the user has given a time limit for the whole call.
+    By default, progress extends the deadline. This is True if the user has set a time limit for the whole call, which
+    must then be kept.
     """
 
 

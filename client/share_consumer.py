@@ -1,8 +1,10 @@
 """A member of a share group: it acquires records, and acknowledges them. Not thread-safe.
 
-It acquires no more records than its caller asks for (KIP-1206). That is why librdkafka is not used: it always acquires
-whole batches, and the surplus records would have to be released unread. Each time, their delivery count would rise,
-until the broker archived records that nobody had processed. Counterpart: KafkaShareConsumer.
+This consumer acquires no more records than its caller asks for (KIP-1206). librdkafka cannot be used for that, because
+it always acquires whole batches. The surplus records would have to be released unread, and each release counts as a
+failed delivery. The broker would finally archive records that nobody had processed.
+
+Counterpart: KafkaShareConsumer.
 """
 
 from __future__ import annotations

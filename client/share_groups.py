@@ -1,7 +1,8 @@
 """Describes share groups (KIP-932), and reads, sets and deletes their start offsets.
 
-The group has finished with all records before a start offset, and possibly with some after it. So the lag cannot be
-computed from the start offset. The coordinator reports the lag instead.
+A share group has finished all records before its start offset in a partition. It may have finished some later records
+too, so its lag can be less than the end offset minus the start offset. That is why the lag is requested from the
+coordinator instead of being computed here.
 """
 
 from __future__ import annotations

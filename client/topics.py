@@ -47,8 +47,8 @@ class Partition(NamedTuple):
     def heirs(self) -> list[int]:
         """The brokers that are candidates for leading the partition without data loss.
 
-        This is the first of these lists that is not empty: the ISR, the eligible leader replicas (ELR, KIP-966), the
-        last known ELR, and all replicas. A cluster with ELR empties the ISR when the last in-sync replica fails.
+        This is normally the ISR. But in a cluster with eligible leader replicas (ELR, KIP-966), the ISR becomes empty
+        when its last replica fails. The result is then the ELR, or else the last known ELR, or else all replicas.
         """
         return self.isr or self.elr or self.last_known_elr or self.replicas
 
@@ -107,9 +107,9 @@ def all_topics(client: Client) -> list[Topic]:
 def find_hidden_topics(client: Client, names: Collection[str]) -> list[str]:
     """Returns the topics in `names` that the user may not describe.
 
-    The permission is tested with a ListOffsets request, which can go to any broker. A Metadata request would work too.
-    But applications begin with that request, so the cluster's operator would mistake its denial for an application that
-    lacks an ACL.
+    The permission is tested with a ListOffsets request, which can go to any broker. Metadata is avoided on purpose. A
+    denied Metadata request is the typical sign of an application that lacks an ACL, so it would mislead the cluster's
+    operator.
     """
     if not names:
         return []

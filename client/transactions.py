@@ -88,10 +88,11 @@ def list_transactions_at(
 
 
 def find_transactions(client: Client, is_enough: Callable[[list[Listing]], bool]) -> list[Listing]:
-    """Lists transactional ids. Waits for unavailable coordinators only if `is_enough` rejects the partial list.
+    """Lists transactional ids, and waits for unavailable coordinators only if the caller needs their part.
 
-    `is_enough` gets the list from the coordinators that respond now. If it returns True, that list is the result.
-    Raises UnreachableError if the wait times out.
+    It first lists the ids of the coordinators that are available now, and passes that list to `is_enough`. If
+    `is_enough` returns True, that list is the result. Otherwise this waits for all coordinators, and raises
+    UnreachableError on timeout.
     """
     found = list_transactions(client)
     if is_enough(found):

@@ -107,10 +107,10 @@ def merge_layers(static: Mapping[str, str], *layers: Mapping[str, str]) -> dict[
 
 
 def within_bounds(static: NodeConfig, texts: Mapping[str, str]) -> dict[str, str]:
-    """Returns a copy of `texts` in which settings such as `group.consumer.assignment.interval.ms` are within bounds.
+    """Returns a copy of the dynamic settings `texts`, with the groups' assignment intervals clamped to their bounds.
 
-    Each value is clamped to the minimum and maximum in the static configuration. A stored value may be out of bounds,
-    because the bounds may have been narrowed after it was stored.
+    An example is `group.consumer.assignment.interval.ms`. Its minimum and maximum are in the `static` configuration.
+    The operator may have narrowed them after the value was stored, which leaves the stored value out of bounds.
     """
     bounded = dict(texts)
     for kind in ("consumer", "share", "streams"):

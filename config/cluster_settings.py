@@ -58,9 +58,9 @@ def is_secret(table_name: str, value: str) -> bool:
 def report_settings(static: Mapping[str, str], per_broker: Mapping[str, str]) -> dict[str, str | None]:
     """Returns this broker's values of the settings that should be equal on all nodes.
 
-    `barnabas join` and the backup use the result to configure new nodes. A new node gets the cluster-wide dynamic
-    settings by itself, but not this broker's server.properties (`static`) or its own dynamic settings (`per_broker`).
-    So the result has the values from these two sources.
+    `barnabas join` and the backup use the result to configure new nodes. The values come from this broker's
+    server.properties (`static`) and from its own dynamic settings (`per_broker`). Cluster-wide dynamic settings are
+    left out, because a new node gets those from the cluster's metadata.
     """
     return select_cluster_settings(merge_layers(static, usable_settings(per_broker, is_cluster_default=False)))
 
@@ -68,9 +68,10 @@ def report_settings(static: Mapping[str, str], per_broker: Mapping[str, str]) ->
 def merge_settings(nodes: Mapping[int, ClusterSettings]) -> dict[str, str | None]:
     """Merges the settings of several nodes into one set.
 
-    Retention and durability settings get the safest value. Any other key gets the most common value among the nodes
-    that set it. In a tie, the value of the lowest node id wins, because older releases stored the user's settings only
-    on the first node.
+    - Retention and durability settings get the safest value.
+    - Any other key gets the most common value among the nodes that set it.
+    - In a tie, the node with the lowest id wins. That is usually the cluster's first node, and older releases stored
+      the user's settings only there.
     """
     ordered = [nodes[node] for node in sorted(nodes)]
     merged = dict(ordered[0])
@@ -100,9 +101,10 @@ def find_conflicts(nodes: Mapping[int, ClusterSettings]) -> list[Conflict]:
 
 
 def find_safer_values(own: ClusterSettings, other: ClusterSettings) -> dict[str, str]:
-    """Finds the retention and durability settings whose value is less safe on the node `own` than on the node `other`.
+    """Returns the changes that would make a node's settings (`own`) at least as safe as the settings `other`.
 
-    Returns the safest value for each of these keys.
+    Only retention and durability settings are compared. For example, if `own` keeps records for one day and `other` for
+    seven, the result has the retention key with a value of seven days.
     """
     return {each.key: each.safest for each in find_differences({0: own, 1: other}) if each.values[0] != each.safest}
 

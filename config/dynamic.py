@@ -175,13 +175,13 @@ class ConfigLayers:
                 self._topic_defaults[name] = KEEPING_VALUES[name]
 
     def replaced_topic_key(self, ignored: StoredKey) -> str | None:
-        """Returns the topic key whose default changes because this node ignores the stored broker setting `ignored`.
+        """Returns the topic setting whose default changes because this node cannot use the broker setting `ignored`.
 
-        For example, the node cannot use the stored value of `log.retention.ms`, and ignores it. To be safe, it then
-        makes "keep forever" the default of the topic key `retention.ms`. So the result is `retention.ms`.
+        For example, the node cannot use the stored value of `log.retention.ms`. To be safe, it then makes "keep
+        forever" the default of the topic setting `retention.ms`. So the result is `retention.ms`.
 
-        Returns None if `ignored` does not control the deletion of records, or if another dynamic setting overrides it
-        anyway.
+        Returns None if no default changes. Either `ignored` does not control the deletion of records, or another
+        dynamic setting takes precedence over it.
         """
         for name in KEEPING_VALUES:
             synonyms = [each.name for each in TOPIC_SYNONYMS.get(name, ())]
@@ -244,8 +244,8 @@ class ConfigLayers:
     def after(self, settings: Mapping[str, str], stored: Mapping[str, str], *, is_cluster_default: bool) -> NodeConfig:
         """Returns the configuration that this node would have if `settings` replaced the `stored` dynamic settings.
 
-        `stored` may have an unusable value that the node is already ignoring. If `settings` leaves that value
-        unchanged, it is ignored here too. Otherwise it would block every change to the other settings.
+        `stored` may have an unusable value that the node is ignoring. If `settings` still has that same value, the
+        value is ignored here too. If it caused an error instead, no other setting could be changed.
         """
         settings = {
             name: text
@@ -343,9 +343,10 @@ class ConfigLayers:
 
     @cached_property
     def _set_broker_keys(self) -> dict[str, ConfigKey]:
-        """The definitions of the broker keys that are set in any layer.
+        """The definitions of the broker keys that are set in any layer, by name.
 
-        They are cached, because `doctor --watch` describes a few keys at every check.
+        The result is cached because DescribeConfigs requests can be frequent: `doctor --watch` sends some at every
+        check.
         """
         texts = merge_layers(self.static.original, self.cluster_default, self.broker)
         return {name: _broker_key(name) for name in texts}
@@ -497,7 +498,8 @@ def _select_keys(
 ) -> list[ConfigKey]:
     """Returns the definitions of the keys in `names`, or of all keys if `names` is None, sorted by name.
 
-    An internal key is included only if it is in `set_names`.
+    Keys that are marked as internal stay hidden unless they are set. `set_names` has the names of the keys that are
+    set.
     """
     wanted = keys.keys() if names is None else keys.keys() & set(names)
     return [keys[name] for name in sorted(wanted) if not keys[name].internal or name in set_names]

@@ -36,10 +36,12 @@ class ServiceBinding(NamedTuple):
 
 
 def service_bindings(config: NodeConfig) -> Iterator[ServiceBinding]:
-    """Yields the HTTP services that a node runs, each with its address and properties. Raises ConfigError if a
-    service's properties file cannot be read.
+    """Yields the HTTP services that a node runs, each with its address and properties.
 
-    By default, the services are enabled only on a single node whose listeners the user has not configured.
+    A service runs if its port is configured. Without that setting, it runs only in the simplest setup: a single node
+    whose listeners the user has not configured.
+
+    Raises ConfigError if a service's properties file cannot be read.
     """
     listeners = config.sources.get("listeners")
     is_plain = listeners in (BUILT_IN, "--port") and is_single_node(config)

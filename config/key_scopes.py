@@ -140,8 +140,10 @@ _PLUGIN_PREFIXES: Final = {
 def find_table_name(name: str, settings: Mapping[str, str | None]) -> str | None:
     """Returns the name under which a setting is defined in the key tables, or None if it is unknown.
 
-    A prefix `listener.name.NAME.` is removed. If `settings` define a custom prefix for a plug-in's keys, that prefix is
-    replaced by the plug-in's default prefix.
+    That name can differ from `name` in two ways:
+
+    - It has no prefix `listener.name.NAME.`.
+    - A plug-in's key has the plug-in's default prefix, such as `rsm.config.`, even if `settings` choose another prefix.
     """
     names = [name]
     for prefix_key, usual in _PLUGIN_PREFIXES.items():

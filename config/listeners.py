@@ -128,8 +128,8 @@ def effective_protocol_map(
 ) -> dict[str, str]:
     """Returns listener.security.protocol.map with the implied entries for the controller listeners.
 
-    The controller listeners are added, as PLAINTEXT, only if the user has not set the map (`is_explicit` is False) and
-    no listener is named after a secure protocol.
+    The controller listeners default to PLAINTEXT. They get no default if the user has set the map (`is_explicit`), or
+    if any listener is named SSL, SASL_SSL or SASL_PLAINTEXT.
     """
     secured = {"SSL", "SASL_SSL", "SASL_PLAINTEXT"}
     names = {entry.partition(":")[0].upper() for entry in listener_entries}

@@ -287,7 +287,8 @@ class NodeConfig(BrokerAttributes):
     def _first_set(self, *synonyms: tuple[str, int]) -> int:
         """Returns the value of the first key in `synonyms` that is set, converted to milliseconds.
 
-        Each synonym is a pair of a key and the milliseconds in its unit. The last key always has a default.
+        Each item is (key, factor for the conversion), such as `("log.retention.minutes", 60_000)`. The last key must
+        have a default, so that there is always a value.
         """
         name, factor = next((name, factor) for name, factor in synonyms if self.values[name] is not None)
         return as_int(self.values[name]) * factor

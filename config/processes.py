@@ -1,16 +1,17 @@
 """Derives the settings of several nodes on one host from one configuration.
 
-`barnabas serve --processes N` runs N nodes, numbered from 0. Node k has
+`barnabas serve --processes N` runs N nodes, numbered from 0. Node k gets these settings:
 
-- `node.id` + 1000 k, so hosts may be numbered 1, 2, 3, ...
-- every port of `listeners`, `advertised.listeners` and `metrics.port` + 10 k; 0 and -1 are unchanged
-- a subdirectory `node<its id>` in each of `log.dirs`, in `metadata.log.dir` and for `cordoned.log.dirs`
-- the configured `broker.rack`, or else the host name, so that replicas are spread over hosts
-- the configured `process.roles` if k is 0, and otherwise `broker`: one voter per host, since a host fails as a whole.
+- Its id is `node.id` + 1000 * k. So hosts with the `node.id` 1, 2, 3, ... do not collide.
+- The ports in `listeners`, `advertised.listeners` and `metrics.port` are raised by 10 * k, except for 0 and -1.
+- It uses a subdirectory `node<its id>` of each path in `log.dirs`, `metadata.log.dir` and `cordoned.log.dirs`.
+- Its `broker.rack` defaults to the host name, so that replicas are spread over hosts.
+- Node 0 has the configured `process.roles`, and the others are only brokers. A host fails as a whole, so it should have
+  only one voter.
 
 Without a server.properties, internal topics get Apache Kafka's default replication factor if there are enough nodes. A
-key that the user has not set counts as unset on every node. The functions are pure: they take a NodeConfig, and return
-settings. Apache Kafka has no counterpart.
+derived value still counts as a default if the user has not set its key. The functions are pure: they take a NodeConfig,
+and return settings. Apache Kafka has no counterpart.
 """
 
 from __future__ import annotations

@@ -268,7 +268,8 @@ class _Settings:
     def add_derived(self, derived: Iterable[str]) -> None:
         """Adds the `KEY=VALUE` settings that are computed for one node of `serve --processes`, such as its ports.
 
-        The recorded source of each key does not change. So a key that the user never set still counts as a default.
+        Only the values change, not the record of where each key was set (`sources`). So if the user never set a key,
+        its computed value counts as a built-in default.
         """
         for each in derived:
             key, _, value = each.partition("=")

@@ -1,7 +1,7 @@
 """The names of the cluster-wide settings that `barnabas restore` writes into the metadata.
 
-These settings keep one cluster from writing to the backup or the tiered segments of another cluster. Therefore no
-request may change these settings.
+After a restore, the original and the restored cluster may both be running. These settings keep each from writing to the
+other's backup or tiered segments. To keep that protection in place, no request may change them.
 """
 
 from __future__ import annotations
@@ -23,6 +23,6 @@ request.
 METADATA_OFFSET_GAP: Final = 1_000_000_000
 """The gap between the last offset of the original metadata log and the first offset of a restored one.
 
-A broker's epoch is an offset in the metadata log. With the gap, the restored cluster reuses no broker epoch of the
-original cluster.
+A broker's epoch is an offset in the metadata log. The gap makes all broker epochs of the restored cluster much higher
+than those of the original cluster, so that none is used twice.
 """

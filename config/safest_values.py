@@ -29,10 +29,10 @@ def _choose_smallest(values: Sequence[str]) -> str:
 def _choose_common_policies(values: Sequence[str]) -> str:
     """Returns the safest of several cleanup.policy values, which is their intersection.
 
-    For example, `compact,delete` and `delete` give `delete`.
+    For example, the values `compact,delete` and `delete` give `delete`.
 
-    `compact` and `delete` give the empty policy, which removes no records. Neither of the two would be safe, because
-    each removes records that the other keeps.
+    The values `compact` and `delete` give the empty policy, which removes no records. Choosing either value would be
+    unsafe, because each removes records that the other keeps.
     """
     return ",".join(sorted(set.intersection(*(set(each.split(",")) for each in values))))
 

@@ -103,8 +103,9 @@ class _Translation:
     def _inter_broker_listener(self, opened: list[str]) -> str:
         """Returns the name of the inter-broker listener.
 
-        A node with ZooKeeper settings need not name this listener, and chooses one later in its startup. This method
-        then makes the same choice among the listeners in `opened`: PLAINTEXT, or else INTERNAL, or else the first.
+        The settings of a node from a ZooKeeper cluster may not name one. The node then chooses one later in its
+        startup, and this method predicts that choice from the listeners in `opened`: PLAINTEXT, or else INTERNAL, or
+        else the first.
         """
         named = self._texts.get("inter.broker.listener.name") or self._texts.get("security.inter.broker.protocol")
         return (named or next((name for name in ("PLAINTEXT", "INTERNAL", *opened) if name in opened), "")).upper()

@@ -1,6 +1,7 @@
 """The setting that lists the SCRAM users with which a new cluster begins.
 
-Unlike `format --add-scram`, a setting also works for nodes that format their directories automatically.
+The option `format --add-scram` creates such users too. But a node that formats its directories automatically never runs
+that command, and so needs a setting.
 """
 
 from __future__ import annotations

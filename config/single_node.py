@@ -133,8 +133,9 @@ def other_controllers(config: NodeConfig) -> list[Voter] | list[HostPort]:
 def is_own_host(host: str) -> bool:
     """Whether a host name or IP address belongs to this machine.
 
-    Host names are not looked up in DNS, because the answer could mislead. One name may stand for several controllers,
-    and resolve only to those that are up. On the first controller to start, that shared name would look like its own.
+    Host names are not looked up in DNS, because the answer could mislead. Suppose that three controllers share one DNS
+    name, which resolves only to those that are up. The first controller to start would find only its own address there,
+    and would take the name for its own.
     """
     if host.lower() in (*_LOCAL_HOSTS, socket.gethostname().lower()):
         return True

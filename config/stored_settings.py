@@ -102,11 +102,11 @@ def _combine(static: NodeConfig, settings: Mapping[StoredKey, str]) -> tuple[Nod
 def _culprits(static: NodeConfig, settings: Mapping[StoredKey, str], problems: list[str]) -> list[StoredKey]:
     """Chooses which stored settings to ignore in order to resolve the contradiction `problems[0]`.
 
-    It tries ignoring each setting in turn. A key that is stored both as a cluster default and for this broker is also
-    tried with both values ignored, so the result can have two items. Among the tries that resolve the contradiction, it
-    picks the one that causes the fewest new contradictions.
+    It tries ignoring each setting in turn. If a key is stored both as a cluster default and for this broker, it also
+    tries ignoring both values together. Several of these options may resolve the contradiction. The result is then the
+    one that causes the fewest new contradictions.
 
-    The result is empty if no try resolves it, as when server.properties alone causes the contradiction.
+    The result is empty if no option helps, for example because the contradiction is within server.properties.
     """
     candidates = [[key] for key in settings]
     candidates += [

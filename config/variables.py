@@ -185,8 +185,8 @@ def zookeeper_settings(environ: Mapping[str, str]) -> dict[str, Setting]:
 def applied_zookeeper_variables(settings: Mapping[str, Setting]) -> set[str]:
     """Returns the names of the ZooKeeper environment variables that have an effect.
 
-    `settings` is the result of `zookeeper_settings`. It also covers variables that have no effect, such as
-    bitnami/kafka's TLS variables.
+    `settings` is the result of `zookeeper_settings`, and has an entry for each ZooKeeper variable. Some of these have
+    no effect, such as bitnami/kafka's TLS variables, and are left out here.
     """
     protocol = settings["zookeeper.protocol"].value.upper() if "zookeeper.protocol" in settings else ""
     unused = ["zookeeper.tls."]
@@ -208,8 +208,8 @@ def cluster_id(environ: Mapping[str, str]) -> str | None:
 def cluster_id_for_new_directories(environ: Mapping[str, str]) -> str | None:
     """Returns the cluster id in KAFKA_KRAFT_CLUSTER_ID or KAFKA_CLUSTER_ID, or None.
 
-    This id is used only to format new directories, and only if CLUSTER_ID is not set. It is not checked against
-    existing directories, because an application may use KAFKA_CLUSTER_ID for something else.
+    This id is used only to format new directories, and only if CLUSTER_ID is not set. It is no error if existing
+    directories have another id, because KAFKA_CLUSTER_ID may have been set for some other application.
     """
     written, doubtful = (environ.get(name, "").strip() for name in ("KAFKA_KRAFT_CLUSTER_ID", "KAFKA_CLUSTER_ID"))
     return written or (doubtful if _CLUSTER_ID.fullmatch(doubtful) else None)
@@ -294,9 +294,10 @@ def _without_gaps(value: str) -> str:
 
 
 def _old_addresses(environ: Mapping[str, str], settings: Mapping[str, Setting]) -> dict[str, Setting]:
-    """Returns listeners built from the host name and port keys that Apache Kafka had until 3.0.
+    """Returns listener settings built from old variables such as KAFKA_ADVERTISED_HOST_NAME and KAFKA_PORT.
 
-    A port without a host name is ignored, because clients also use KAFKA_PORT.
+    Apache Kafka had the matching keys until 3.0. KAFKA_PORT alone is ignored, because it is often set for a client
+    application instead.
     """
 
     def written(name: str) -> str:

@@ -49,10 +49,12 @@ def find_disks(
 def next_batch(moves: Moves, disks: Mapping[tuple[int, str], Disk], per_broker: int) -> Moves:
     """Chooses the next replica moves to run at the same time.
 
-    The new copies must fit on the disks now, and each broker receives at most `per_broker` of them.
+    The new replicas must fit on the disks now, and each broker receives at most `per_broker` of them.
 
-    The smallest partitions go first, for two reasons. Moves of similar size finish together, so a batch seldom waits
-    for one large copy. And when a dead broker is replaced, most partitions get their replicas back early.
+    The smallest partitions go first, for two reasons:
+
+    - A batch then has moves of similar size, so it seldom waits for a single large one.
+    - Small partitions are quick to copy. So when a dead broker is replaced, most partitions are fully replicated soon.
     """
     added: Counter[Disk] = Counter()
     copies: Counter[int] = Counter()

@@ -63,9 +63,10 @@ class Reporter(NamedTuple):
 
 
 def retry(client: Client, attempt: Callable[[], T]) -> T:
-    """Calls the idempotent `attempt`, and retries it after retriable errors.
+    """Calls `attempt`, which must be idempotent, and calls it again after a retriable error.
 
-    These include a timeout of the controller, and an unknown topic, since a topic can be deleted between two requests.
+    Unlike `Client.retry`, it also retries after REQUEST_TIMED_OUT and UNKNOWN_TOPIC_OR_PARTITION. The second error
+    occurs if a topic is deleted after `attempt` has listed the topics.
     """
 
     def wrapped() -> T:
@@ -108,8 +109,9 @@ class Executor:
     def remove_throttles(self, topics: Collection[str] | None = None) -> None:
         """Removes the throttles that no running move needs, including any left by an earlier run of the command.
 
-        A broker that is down keeps its throttle rates until a later run. That is harmless, because a rate applies only
-        to the replicas that a topic lists as throttled. The topics' lists are removed in any case.
+        A throttle consists of rates on the brokers, and lists of throttled replicas on the topics. The rates of a
+        broker that is down stay until a later run. That is harmless, because the lists are removed, and a rate applies
+        only to listed replicas.
         """
         client = self._client
         retry(client, lambda: throttle.end(client, reassignments(client), {}, topics))
@@ -180,10 +182,10 @@ class Executor:
             self.remove_throttles()
 
     def _next_batch(self, moves: Moves) -> Moves:
-        """Returns the next moves that fit on the disks, and waits for space if there are none. Raises MoveError.
+        """Returns the next moves that fit on the disks. If none fits, waits for space, and finally raises MoveError.
 
-        The limit is more generous than the configured `max_disk_usage`: while moves run, a disk may fill up to halfway
-        between that value and 100%. For example, with 80% configured, it may fill up to 90%.
+        While moves run, a disk may fill up beyond `max_disk_usage`, to halfway between that value and 100%. For
+        example, if `max_disk_usage` is 80%, a disk may fill up to 90%.
         """
         until = time.monotonic() + DELETION_S
         limit = (1 + self._max_disk_usage) / 2

@@ -25,8 +25,8 @@ class LogDir(NamedTuple):
     is_full: bool = False
     """Whether the directory rejects writes for lack of space.
 
-    If so, `free_bytes` is negative, and is further reduced by the data that the directory's replicas must fetch to
-    catch up.
+    The `free_bytes` of a full directory is negative. Its replicas will need space to catch up with their leaders, so
+    `free_bytes` counts that space as already used.
     """
 
     @property

@@ -75,8 +75,8 @@ class _Search:
     ) -> None:
         """Prepares a search that evens out how many of the `partitions` each broker leads.
 
-        `counts` has the current number for each broker id. `totals` has each broker's number of leaderships in all
-        topics, and is used to break ties.
+        `counts` says how many of the `partitions` each broker leads now, by broker id. `totals` says how many
+        partitions each broker leads across all topics, and is used to break ties.
         """
         self._replicas, self._counts, self._totals, self._is_allowed = replicas, counts, totals, is_allowed
         self._shared: defaultdict[int, defaultdict[int, dict[int, None]]] = defaultdict(lambda: defaultdict(dict))

@@ -122,8 +122,8 @@ def largest_sizes(directories: Iterable[Directory]) -> dict[TopicPartition, int]
 def running_moves(moving: Mapping[TopicPartition, Reassignment], directories: Collection[Directory]) -> Moves:
     """Returns the moves in progress, both between brokers and between a broker's log directories.
 
-    `Move.before` and `Move.after` normally list all brokers that have a replica of the partition. But a partition may
-    be changing only its log directory, on one or more brokers. Both lists then have just those brokers.
+    For a move between brokers, `Move.before` and `Move.after` are the partition's old and new replica lists. If a
+    partition only changes its log directory, both lists name just the brokers on which the directory changes.
     """
     sizes = largest_sizes(directories)
     moves = {

@@ -1,12 +1,14 @@
 """Plans a rebalance or a decommission. Pure and deterministic.
 
-Every plan keeps the replication factors, spreads each partition over at least as many machines and racks as before
-(unless a machine or rack is being removed), and never puts a replica on a disk that would then exceed its usage limit.
-While searching, the planner may move a replica several times, but the plan has only the net change, so no replica is
-copied twice.
+Every plan follows these rules:
+
+- Replication factors do not change.
+- Each partition spans at least as many machines and racks as before, unless a machine or rack is being removed.
+- No replica goes to a disk that would then exceed its usage limit.
+- No replica is copied twice. The search may move a replica several times, but the plan has only the net change.
 
 A plan may copy more data than is needed to even out the bytes, because it also spreads topics, and respects racks and
-log directories. Differences below 1 MB do not count.
+log directories. A broker that is within 1 MB of its target size counts as balanced.
 """
 
 from __future__ import annotations
@@ -56,9 +58,9 @@ def plan_decommission(layout: Layout, leaving: Collection[int], directory: str |
 
     Partitions marked `is_pinned` do not move.
 
-    Normally only the replicas on the `leaving` brokers move. But a partition that is reassigned may have another
-    replica on a cordoned or unregistered broker. That replica is moved too, because the controller rejects an
-    assignment that names such a broker.
+    Normally only the replicas on the `leaving` brokers move. However, the controller rejects a new replica list that
+    names a cordoned or unregistered broker. So a partition that gets a new replica list also moves off all cordoned and
+    unregistered brokers.
     """
     layout = cordon(layout, leaving, directory)
     brokers = layout.brokers
@@ -166,7 +168,8 @@ class _Planner:
     def moves(self, elect: Iterable[int] = ()) -> Moves:
         """Returns a move for each partition whose replicas or log directories the plan has changed.
 
-        The partitions in `elect` also get a move if they only need a preferred leader election.
+        An unchanged partition gets a move too, if it is in `elect` and is not led by its preferred leader. That move
+        copies nothing, and only causes a preferred leader election.
         """
         unled = {each for each in elect if self.partitions[each].leader != self._replicas[each][0]}
         moves = {}
@@ -227,9 +230,9 @@ class _Planner:
     def _free_weights(self) -> list[float]:
         """Returns each broker's free bytes, counting the space of its very small replicas as free.
 
-        The planner treats very small replicas as having size 0 when it adds up a broker's used bytes. The free bytes
-        must ignore them too. Otherwise, moving one would change a broker's total of used and free bytes, which limits
-        the broker's target size.
+        A broker's target size is limited by its capacity, which is computed as used bytes plus free bytes. The used
+        bytes leave out very small replicas. If those replicas still reduced the free bytes, moving one would seem to
+        change the capacity.
         """
         free = {broker: sum(paths.values()) for broker, paths in self._free.items()}
         for partition, weight in enumerate(self._weights):
@@ -316,10 +319,10 @@ class _Planner:
         return bool(targets)
 
     def demote_full_replicas(self) -> None:
-        """Gives a moved partition another preferred leader if the current one has a full disk.
+        """Reorders the replica list of each moved partition whose preferred leader has a full disk.
 
-        Each move ends with a preferred leader election. Without this change, the election would choose a broker that
-        rejects writes.
+        Each move ends with a preferred leader election, and a leader with a full disk would reject writes. So a replica
+        in a usable log directory becomes the preferred leader, if there is one.
         """
         for partition, replicas in enumerate(self._replicas):
             is_moved = self.is_reassigned(partition) or self._paths[partition] != self.partitions[partition].directories

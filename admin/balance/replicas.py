@@ -190,11 +190,10 @@ class ReplicaBalancer:
         return moved
 
     def _swap_topics(self, candidates: list[int], source: int, target: int) -> bool:
-        """Evens out a topic's replicas by swapping one of the `candidates` on `source` with another topic's replica on
-        `target`.
+        """Swaps one of the `candidates` on `source` with a replica on `target`. Returns whether a swap was made.
 
-        A swap is needed if the replica is so large that simply moving it would unbalance the bytes. Returns whether a
-        swap was made.
+        The `candidates` are replicas of one topic, of which `source` has too many. Simply moving a large one to
+        `target` would unbalance the bytes. So a replica of another topic, of a similar size, moves the opposite way.
         """
         forward, backward = self._allowed_bytes(source, target), self._allowed_bytes(target, source)
         others = self._movable[target]
@@ -308,9 +307,10 @@ class ReplicaBalancer:
 
 
 def allowed_difference(total: int, bins: int, tolerance: float) -> int:
-    """Returns the largest acceptable difference between two brokers' or directories' numbers of replicas or leaders.
+    """Returns by how much the replica counts, or leader counts, of two bins may differ and still count as even.
 
-    The result is `tolerance` times the mean (`total / bins`), but at least 1.
+    A bin is a broker or a log directory. For example, 300 replicas in 3 bins have a mean of 100, so a `tolerance` of
+    0.1 allows a difference of 10. The result is at least 1.
     """
     return max(int(tolerance * total / bins), 1)
 

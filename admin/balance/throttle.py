@@ -7,9 +7,10 @@ also show which brokers were given a rate (`protocol/throttled_replicas.py`).
 When the moves end, a Barnabas controller removes the lists and the rates. This module removes them itself if the
 cluster is Apache Kafka, or if the moves never started. It never touches a user's own throttles.
 
-Two kinds of rates cannot be found through a list: the rate for moves between log directories, and the rates of a broker
-that was down when the lists were removed. So `rebalance` and `decommission` choose rates that end in four fixed digits.
-A later run recognizes a leftover rate by these digits, and removes it.
+Two kinds of rates can be left over without a list that points to them. One is the rate for moves between log
+directories, which has no list. The other is the rate of a broker that was down when the lists were removed. To find
+these later, `rebalance` and `decommission` always choose rates that end in the same four digits. The next run removes a
+leftover rate with these digits.
 """
 
 from __future__ import annotations
@@ -56,8 +57,8 @@ _RATE_MARK: Final = 7_613
 def _is_of(lists: ThrottledReplicas, copies: Copies) -> bool:
     """Whether a topic's lists of throttled replicas were set by a reassignment tool, rather than by hand.
 
-    Barnabas adds a marker to its lists. Kafka's tool adds none, so the result is also True for unmarked lists that
-    contain every source and target replica in `copies`.
+    Barnabas's lists are recognized by a marker entry. Kafka's tool adds no marker. Its lists are recognized because
+    they contain every replica that sends or receives data in `copies`.
     """
     return lists.is_marked or (
         bool(copies)
@@ -96,8 +97,10 @@ def marked_rate(rate: int) -> int:
 def add(client: Client, moves: Moves, rate: int) -> set[int]:
     """Throttles the moves to `rate` bytes per second. Safe to repeat.
 
-    Throttle settings that a user has made are not changed. Returns the brokers on which a user's rate therefore applies
-    instead of `rate`. Raises UnreachableError if the call must be retried.
+    Throttle settings that a user has made are not changed. If a user has set a rate on a broker, that rate applies
+    there instead of `rate`. The result has the ids of these brokers.
+
+    Raises UnreachableError if the call must be retried.
     """
     topics = {name.topic for name, move in moves.items() if move.added}.intersection(topic_names(client))
     topics -= topics_with_own_lists(client, topics)
@@ -130,9 +133,10 @@ def add(client: Client, moves: Moves, rate: int) -> set[int]:
 
 
 def change_rate(client: Client, rate: int | None) -> None:
-    """Sets the throttle rates left by an earlier `rebalance` or `decommission` to `rate`. None removes them.
+    """Replaces the throttle rates that an earlier `rebalance` or `decommission` has left on the brokers.
 
-    The earlier command's moves may still be running, and should follow the current command's options.
+    The earlier command's moves may still be running, and should now run at the current command's `rate`. If `rate` is
+    None, the old rates are removed.
     """
 
     def change(broker: int) -> None:

@@ -108,16 +108,18 @@ class _Progress(msgspec.Struct):
     newest_ms: int = -1
     """The highest timestamp among the dead letters that have been read.
 
-    After a log truncation, a new dead letter can get an offset that `ranges` already marks as replayed. Its timestamp
-    is then later than this one, which shows that it still needs a replay.
+    It guards against a truncation of the dead letter topic. After a truncation, a new dead letter can get an offset
+    that `ranges` marks as replayed. That dead letter is newer than `newest_ms`, which shows that it still needs a
+    replay.
     """
 
 
 def name_progress_topic(group: str) -> str:
     """Returns the name of the topic that stores a group's replay progress, such as `orders-barnabas-replays`.
 
-    If the group's name has upper-case letters, underscores, or characters that a topic name cannot have, a hash is
-    added. A name that is too long gets a hash too. This keeps two groups from getting colliding topic names.
+    The group's name may have to be shortened, or have characters replaced, to fit into a topic name. Two groups could
+    then get the same topic, so a hash of the group's name is added. Names with upper-case letters or underscores could
+    collide too, and also get the hash.
     """
     name = re.sub(r"[^a-zA-Z0-9.-]", "_", group)[:_GROUP_CHARACTERS_MAX]
     if name != group.lower() or "_" in name:
@@ -231,7 +233,7 @@ class DeadLetterQueue:
     def copy_shared_progress(self, producer: Producer) -> None:
         """Copies the replay progress from the topic that all groups share to the group's own progress topic.
 
-        An application may have access only to the group's own topic.
+        Without the copy, an application that may read only the group's own topic would not see that progress.
         """
         own = self._stored.get(self._own_topic, {})
         for partition, progress in self._stored.get(PROGRESS_TOPIC, {}).items():

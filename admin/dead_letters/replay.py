@@ -147,16 +147,17 @@ class Replay:
 
 
 def _choose(letter: DeadLetter, original: Record | None) -> tuple[Origin | None, NewRecord | None]:
-    """Chooses the record to send for a dead letter.
+    """Chooses the record to replay for a dead letter: the original in the source topic, or the dead letter's copy.
 
-    Returns (the record's origin, the record), or (None, None) if there is nothing to send.
+    Returns (which of the two was chosen, the record), or (None, None) if neither is usable.
 
-    `original` is the record that the source partition now has at the offset of the failed record. After a log
-    truncation or in a recreated topic, it can be an unrelated record. So it is chosen only if it matches the copy of
-    the key and value in the dead letter. If the dead letter has no copy, `original` must not be newer than the dead
-    letter, apart from clock skew.
+    `original` is whatever the source partition now has at the offset of the failed record. If the log was truncated or
+    the topic recreated, that is an unrelated record. So `original` must pass a check:
 
-    If `original` is missing or fails this check, the copy is chosen, if there is one.
+    - If the dead letter has a copy, `original` must have the same key and value.
+    - Otherwise, `original` must not be newer than the dead letter, apart from clock skew.
+
+    The copy is used only if `original` is missing or fails the check.
     """
     copy, partition = letter.record, letter.source.partition
     if original is not None:

@@ -54,9 +54,10 @@ class DeadLetterTopic(msgspec.Struct, kw_only=True):
 
 
 class PlannedSettings(NamedTuple):
-    """Settings that a command is about to apply: cluster settings, and those of a dead letter topic to be created.
+    """The settings that a command is about to apply.
 
-    `topic` is None if the command does not create the topic.
+    `cluster` has the cluster-wide settings. `topic` has the settings of the dead letter topic that the command will
+    create, or is None if the command creates no topic.
     """
 
     cluster: Mapping[str, str] = {}

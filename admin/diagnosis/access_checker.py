@@ -59,11 +59,10 @@ class NodeHistory:
     def is_registry_due(self, status: RegistryStatus, now_s: float) -> bool:
         """Whether the node's schema registry should be checked now.
 
-        A running registry is checked every time. If its process is not running, a check would start the process, so the
-        registry is checked only once per WAKE_INTERVAL_S.
-
-        A registry that has failed is always checked again. Otherwise `doctor --watch` would keep seeing the old failure
-        after the registry had recovered, and would send a false alert.
+        - A running registry is checked every time.
+        - A registry whose process is not running is checked only once per WAKE_INTERVAL_S, because a check starts it.
+        - A registry that has failed is checked every time, running or not. Otherwise `doctor --watch` would not notice
+          its recovery, and would send a false alert.
         """
         if status.is_running or status.is_failing or (self.registry is not None and self.registry.is_problem):
             return True
@@ -181,8 +180,9 @@ class AccessChecker:
     def _is_local(self, broker: Broker) -> bool:
         """Whether the broker runs on this machine.
 
-        Always False if this machine is not one of the cluster's nodes. A localhost address is then a tunnel to the
-        broker, which may not forward all ports.
+        A localhost address is not proof enough. If this machine is not one of the cluster's nodes, the address must be
+        a tunnel to the broker, and the result is False. The difference matters because a tunnel may not forward all
+        ports.
         """
         return self._is_on_node and is_local_host(broker.host)
 

@@ -34,7 +34,8 @@ SHORT_TIMEOUT_S: Final = 1.0
 class BrokerClients:
     """One client for each broker of a snapshot, to query them concurrently.
 
-    Call `bootstrap` first, and then fill in the snapshot's brokers and their probes.
+    The caller first gets the metadata with `bootstrap`. Before any other query, the caller must add the brokers to the
+    snapshot, each with the result of its connection test (`Broker.probe`).
     """
 
     def __init__(self, snapshot: Snapshot, settings: Settings) -> None:

@@ -367,8 +367,8 @@ class SnapshotCollector:
     def _measure_lead_ms(self, client: Client, broker: Broker) -> int:
         """Returns a lower bound for how far a broker's clock is ahead of this machine's clock.
 
-        The bound comes from the newest record timestamp in the internal topics, because coordinators take those
-        timestamps from their own clocks.
+        The broker stamps the records of the coordinators' internal topics with its own clock. If the newest of these
+        timestamps is 5 seconds in the future, the broker's clock is at least 5 seconds ahead.
         """
         wanted = dict.fromkeys(led_partitions(self.snapshot, broker.id, COORDINATOR_TOPICS), MAX_TIMESTAMP)
         if not wanted:

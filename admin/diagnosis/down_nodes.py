@@ -28,7 +28,8 @@ class NodeStates(NamedTuple):
 def find_node_states(snapshot: Snapshot) -> NodeStates:
     """Classifies brokers and voters as up or down.
 
-    A broker that only this machine cannot reach counts as up, because its advertised address may be wrong.
+    A failed connection from this machine is not enough to count a broker as down, because the broker may just advertise
+    a wrong address. The cluster must show a sign of the failure too, such as a fenced broker or a lost quorum.
     """
     listed = {each.id for each in snapshot.brokers}
     voters = {each.id for each in snapshot.quorum.voters} if snapshot.quorum else set()

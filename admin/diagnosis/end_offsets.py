@@ -40,9 +40,11 @@ class EndOffsetReader:
     """Reads the end offsets for one run of `doctor`'s checks. Different threads may use it for different brokers."""
 
     def __init__(self, snapshot: Snapshot, stable: StableTopics) -> None:
-        """Creates a reader that skips the transaction lookup for topics that are unchanged since the previous run.
+        """Creates a reader for the snapshot.
 
-        `stable` has the previous run's results. The reader clears that dictionary, and fills it with its own results.
+        `stable` has the topics in which the previous run of the checks found no open transaction. If one of these
+        topics is unchanged, the reader does not ask for its last stable offsets again. The reader replaces the contents
+        of `stable` with its own results, for the next run.
         """
         self._snapshot = snapshot
         self._stable_before, self._stable = dict(stable), stable

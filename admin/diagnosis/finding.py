@@ -43,8 +43,8 @@ class Finding(NamedTuple):
     tracked_as: Kind | None = None
     """The kind under which `doctor --watch` tracks this finding, if it differs from `kind`.
 
-    For example, when a stuck consumer dies, its finding changes to another `kind`. Tracking both under one kind keeps
-    the watcher from reporting the problem as resolved.
+    One problem can produce findings of different kinds over time. For example, a consumer is first stuck and then dies.
+    If each kind were tracked separately, the first finding would vanish, and be reported as resolved.
     """
     user: str | None = None
     """The user whose requests are refused."""

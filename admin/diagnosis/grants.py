@@ -48,7 +48,8 @@ def is_of_registry(key: RefusalKey) -> bool:
 def suggest_grants(denials: Sequence[Refusal], command: CommandFormatter) -> str:
     """Returns advice with the ACL commands that would allow one user's denied requests.
 
-    A denied Metadata request is ambiguous: the user may want either to write or to read.
+    A denied Metadata request does not show whether the user wants to write or to read. The advice then has a command
+    for each case.
     """
     named = [each for each in denials if each.key.operation is not Operation.IDEMPOTENT_WRITE]
     has_topic = any(each.key.resource is ResourceType.TOPIC and not is_of_registry(each.key) for each in named)

@@ -68,8 +68,9 @@ class Rebalance(NamedTuple):
     is_harmless: bool = False
     """Whether the rebalance pauses no consumer.
 
-    This is true for share groups, whose members revoke no partitions. It is also true for schema registries, which use
-    their group only to elect a leader. They rejoin it at every restart of a node.
+    This is true for share groups, whose members revoke no partitions. It is also true for the group of the schema
+    registries, which rebalances whenever a node restarts. The registries consume nothing through that group, and use it
+    only to elect a leader.
     """
 
 

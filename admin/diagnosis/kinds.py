@@ -48,9 +48,9 @@ class Urgency(Enum):
     It is not a warning because warnings change the exit code of `doctor`, on which scripts rely.
     """
     NOTE_SENT_AFTER_INIT = "note, sent after `init`"
-    """A note for which `doctor --watch` sends an alert only if the finding's `topic` is set.
+    """A note for which `doctor --watch` sends an alert only in a cluster that `barnabas init` has set up.
 
-    That field is set in clusters that `barnabas init` has set up.
+    The watcher can tell from the finding itself: `Finding.topic` is filled in only in those clusters.
     """
     NOTE = "note"
 
@@ -83,8 +83,8 @@ class Kind(str):
     headline: str
     """A short phrase for the problem's cause, used in the title of a `doctor --watch` message.
 
-    It never includes names that applications choose, such as topics or groups. It may use the placeholder `{host}` if
-    the finding's subject has the form ID, ID:ANYTHING or HOST:PORT.
+    It never includes names that applications choose, such as topics or groups. It may contain the placeholder `{host}`,
+    which is filled in from `Finding.subject`. The subject must then be `NODE_ID`, `NODE_ID:ANYTHING` or `HOST:PORT`.
     """
     alerts: tuple[str, ...]
     """The Prometheus alerts for the same problem."""

@@ -19,10 +19,10 @@ _ANONYMOUS: Final = "User:ANONYMOUS"
 
 
 def collect_open_access(client: Client, snapshot: Snapshot, broker: Broker, entries: Sequence[Entry]) -> None:
-    """Records in `broker.open_access` which of its settings give everyone access.
+    """Stores in `broker.open_access` the ways in which the broker's settings give everyone access.
 
-    `entries` are the broker's settings from DescribeConfigs. That response hides the values of the authorizer's
-    settings, so they are fetched separately if needed.
+    `entries` are the broker's settings from DescribeConfigs. DescribeConfigs hides the values of the authorizer's
+    settings, such as super.users. If these values matter, they are fetched with another request.
     """
     settings = {each.name: each.value for each in entries}
     if not settings.get(CLUSTER_ID_KEY):

@@ -169,7 +169,8 @@ def _speaks_tls(address: Address) -> bool:
 def _fetch_certificate(address: Address) -> bytes | None:
     """Returns the certificate that a TLS listener presents, if any.
 
-    Use this only after a probe has failed, because a listener that requires client certificates logs the attempt.
+    This connects without a client certificate, and a listener that requires one logs the failed handshake. To keep that
+    noise out of a healthy broker's log, call this only after a probe has failed.
     """
     try:
         with _handshake(address) as secured:

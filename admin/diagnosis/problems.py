@@ -67,10 +67,11 @@ def _describe_down_nodes(findings: Sequence[Finding], snapshot: Snapshot) -> Pro
 
 
 def _list_last_resorts(findings: Sequence[Finding]) -> list[str]:
-    """Returns the findings' advice for the case that the failed nodes never come back (`Finding.last_resort`).
+    """Returns the findings' advice on what to do if the failed nodes never come back (`Finding.last_resort`).
 
-    If several findings have such advice, only the advice of the most severe ones is returned. For example, a less
-    severe finding might advise replacing a node, which is impossible while the node's partitions are offline.
+    Only the most severe findings with such advice are used, because the advice of the others may not work. For example,
+    a warning may advise replacing a node, while a critical finding reports that its partitions are offline. The node
+    cannot be replaced in that state.
     """
     found = [each for each in findings if each.last_resort]
     return list(dict.fromkeys(each.last_resort for each in found if each.severity is found[0].severity))

@@ -57,7 +57,8 @@ class ClusterSampler:
         self._denied: set[str] = set()
         """The groups that subscribe to a topic which the user may not describe.
 
-        Their subscriptions are not requested again, because repeated denials would alarm the cluster's operator.
+        Their subscriptions are not requested again. Every request would be denied, and the operator could take a stream
+        of denials for a real problem.
         """
         self._unlisted: dict[int, str] = {}
         """The brokers that failed to list their groups at the last metadata refresh. Maps broker id to the error."""
@@ -90,8 +91,8 @@ class ClusterSampler:
     def _ask(self, broker: int, request: Callable[[], T]) -> T:
         """Calls `request`, which sends a request to `broker`, with a short timeout. Raises ClientError.
 
-        If a recent request to that broker timed out, nothing is sent, and the earlier error is raised again at once.
-        This does not apply if the cluster has only one broker.
+        After a request to a broker has timed out, that broker is skipped for SILENT_S: this method sends nothing, and
+        raises the same error again at once. The only broker of a cluster is never skipped.
         """
         begun_s = self._clock()
         until_s, failure = self._timed_out.get(broker, (begun_s, None))

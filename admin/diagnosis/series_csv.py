@@ -1,6 +1,6 @@
 """Formats one broker's time series for a support bundle. Pure.
 
-The output has the broker's own metrics, and the metrics of topics and groups as totals.
+The output has the broker's own metrics. Topics and groups are not listed one by one: their metrics are added up.
 """
 
 from __future__ import annotations

@@ -35,7 +35,8 @@ def collect_shared_machines(client: Client, snapshot: Snapshot) -> None:
 def _ask_targets(client: Client) -> dict[TopicPartition, list[int]]:
     """Returns the replicas that each partition will have once running reassignments finish.
 
-    It reads the metadata again, because a reassignment may have ended since the snapshot began.
+    The replica lists are fetched again instead of being taken from the snapshot. A reassignment may have ended since
+    the snapshot began, and the snapshot would then still list the removed replicas.
     """
     moving = {}
     with suppress(UnsupportedApiError):

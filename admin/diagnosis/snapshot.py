@@ -40,8 +40,8 @@ _STATUS_FIELDS: Final[dict[Status[Any], str]] = {
 }
 """Maps each kind of status that a broker reports to the field of `Broker` that stores it.
 
-These fields keep the layout in which earlier releases wrote snapshots. Newer statuses have no field of their own, and
-are stored in `Broker.statuses`.
+These statuses have fields of their own so that the JSON of a snapshot stays as earlier releases wrote it. All newer
+statuses are stored in `Broker.statuses` instead.
 """
 
 
@@ -239,9 +239,9 @@ class Broker(Struct):
     """For each part that could not be collected from this broker, the reason."""
     unknown_problems: list[UnknownProblem] = []
     unknown_values: dict[str, str] = {}
-    """The values in the broker's reports that this release does not understand, because the broker runs a later one.
+    """The values in the broker's reports that this release does not understand, as a newer broker may send.
 
-    The keys say where each value was found, and the values are JSON.
+    Each key says where in a report the value was found. The value itself is stored as JSON text.
     """
 
     @property
@@ -251,8 +251,8 @@ class Broker(Struct):
     def read_status(self, status: Status[T]) -> T | None:
         """Returns one of the statuses that the broker reported, such as its disk forecast.
 
-        If the broker did not report the status, the result is None. The exceptions are the statuses in
-        `_STATUS_FIELDS`. Each of them has its own field in this class, and the result is that field's default value.
+        If the broker did not report the status, the result is normally None. For a status that has its own field in
+        this class (`_STATUS_FIELDS`), it is that field's default value.
         """
         if status in _STATUS_FIELDS:
             value: T | None = getattr(self, _STATUS_FIELDS[status])

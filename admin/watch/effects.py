@@ -26,16 +26,16 @@ class Situation(NamedTuple):
     effect: Effect = Effect.UNKNOWN
     hosts: Mapping[int, str] = {}
     down: frozenset[int] = frozenset()
-    """The nodes that do not respond.
+    """The nodes that do not respond while the controller quorum has no leader. Empty if the quorum has a leader.
 
-    This is filled only while the quorum has no leader, because the controller cannot fence unresponsive nodes during
-    that time.
+    Normally the active controller fences a node that is down, and the findings report that. Without an active
+    controller, only the missing response shows which nodes are down.
     """
 
     def summarize(self, findings: Sequence[Finding]) -> str:
         """Returns a headline that names the causes of the findings, and their effect on applications.
 
-        `findings` must be sorted. For each machine, only the first cause is named.
+        `findings` must be sorted by importance. If several of them concern one machine, only the first is named.
         """
         has_faulty_node = any(each.kind.is_of_node for each in findings)
         headlines: dict[int | str, str] = {}

@@ -19,9 +19,10 @@ QUEUED_MAX: Final = 100
 FIRST_RETRY_S: Final = 1.0
 LONGEST_RETRY_S: Final = 300.0
 ATTEMPTS_BEFORE_NEXT: Final = 10
-"""The number of failed deliveries after which a message is dropped, provided that a newer message is waiting.
+"""After this many failed deliveries, a message is dropped if a newer message is waiting.
 
-The receiver may be rejecting only this one message. Little is lost, because each message lists all current problems.
+Otherwise one message that the receiver always rejects would block all later ones. Dropping it loses little, because the
+next message lists all current problems again.
 """
 
 Delivery = Callable[[], None]
@@ -41,7 +42,8 @@ class Outbox:
     def is_idle(self) -> bool:
         """Whether no message is queued or being delivered.
 
-        The newest message is never dropped. So if this is True after `send`, that message has been delivered.
+        The last message that was passed to `send` is retried until it is delivered. So True also means that this
+        message has been delivered.
         """
         with self._changed:
             return not self._is_busy and not self._queue
@@ -57,8 +59,8 @@ class Outbox:
     def try_now(self, delivery: Delivery) -> None:
         """Attempts a delivery once, unless the outbox is busy.
 
-        This is for pings, which tell a monitoring service that the cluster works. Pings are never retried, because a
-        late ping could hide a new problem.
+        This is for pings, which tell a monitoring service that the cluster works. A ping is never delayed or retried,
+        because the cluster may have failed by the time it arrives.
         """
         with self._changed:
             if self.is_idle:

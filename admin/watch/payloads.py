@@ -26,7 +26,8 @@ class Payload(NamedTuple):
 def choose_format(url: SplitResult) -> str:
     """Returns the name of the payload format for a webhook URL.
 
-    A fragment such as #ntfy selects the format if the host name does not reveal it. HTTP never sends a fragment.
+    The format is normally detected from the host name. The user can override it with a URL fragment such as #ntfy. That
+    does not disturb the receiver, because HTTP never sends a fragment.
     """
     if url.fragment in _BUILDERS:
         return url.fragment

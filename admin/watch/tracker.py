@@ -97,7 +97,8 @@ class ProblemTracker:
     def needs_rebalances(self) -> bool:
         """Whether the next check must read the groups' past rebalances from `__consumer_offsets`.
 
-        Normally only an occasional check does. While a group keeps rebalancing, every check does.
+        That read is expensive, so normally only one check in CHECKS_PER_REBALANCE_READ does it. But once a group has
+        been found to keep rebalancing, every check does it until that problem is resolved.
         """
         is_suspected = any(each.finding.kind == kinds.GROUP_REBALANCES for each in self._problems.values())
         return is_suspected or self._checks % CHECKS_PER_REBALANCE_READ == 0
@@ -185,8 +186,8 @@ def _is_hidden(problem: _Problem, check: Check) -> bool:
     For example, an earlier check found a full disk on broker 2. Now broker 2 is unreachable, so `check` does not find
     the full disk, although it may still be full.
 
-    The unreachable broker is normally a problem in `check` itself. If `check` has no problems at all, the user must
-    have excluded that broker's problem with `--ignore`. The unreachable broker then does not make the result True.
+    There is one exception. An unreachable broker is itself a problem, so if `check` has no problems at all, the user
+    must have excluded that one with `--ignore`. An ignored broker does not keep other problems from being resolved.
     """
     if check.gaps is None:
         return problem.gaps is not None

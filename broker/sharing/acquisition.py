@@ -7,16 +7,19 @@ A fetch takes three steps: `next_range` names the offsets to look for, the calle
 - Whole batches are delivered, unless the member asks for a strict limit. So a fetch can exceed the member's record
   limit and the limit on locks, each by up to one batch.
 - An offset without a record (`record_gaps.py`) is archived instead of delivered, and counts toward no limit.
-- Records that fail repeatedly are redelivered in ever smaller portions, and one at a time on their last attempt. So a
-  record that crashes its consumers does not cause its neighbours to be archived too.
+- Records that fail repeatedly are redelivered in ever smaller portions, and one at a time on their last attempt. So if
+  one record crashes its consumers, only that record is archived, and not its neighbours too.
 
-A group can postpone records, with a redelivery backoff or a delivery delay. The delay is counted from the newest
-timestamp in a batch, by the leader's clock. Kafka counts all offsets from the start offset on toward the limit on
-locks, so postponed records would soon block all others. In a group that postpones records, the limit therefore counts
-only the records that are available now, acquired, or being archived.
+A group can postpone records in two ways. A redelivery backoff postpones a record that has failed. A delivery delay
+postpones a new batch until its newest timestamp is old enough by the leader's clock.
 
-Such a group's memory is bounded by a second limit: a partition tracks at most RUNS_MAX ranges of records. At that
-limit, it delivers no new records until the oldest ones are finished.
+Postponing needs another way to count record locks. Kafka counts every offset from the start offset to the last
+delivered one. A postponed record holds back the start offset, so the count would soon reach the limit and stop all
+delivery. A group that postpones records therefore counts only those that are available now, acquired, or being
+archived.
+
+Counted this way, the limit on locks no longer bounds memory. So there is a second limit: a partition tracks at most
+RUNS_MAX ranges of records. At that limit, it delivers no new records until the oldest ones are finished.
 
 Counterpart: SharePartition.acquire; KIP-932, KIP-1206.
 """
@@ -165,7 +168,8 @@ def acquire(
 def _postpone_young(runs: Runs, batches: Sequence[LogBatch], delay_ms: int, now_s: float, now_ms: int) -> None:
     """Postpones the delivery of each record batch whose newest record is younger than `delay_ms`.
 
-    The age is checked again when the batch is due, so a change of the clock cannot cause an early delivery.
+    When the wait is over, the next fetch checks the batch's age again. So the batch is not delivered early, even if the
+    wall clock was set back meanwhile.
     """
     for batch in batches:
         wait_ms = batch.max_timestamp + delay_ms - now_ms

@@ -42,8 +42,10 @@ _OLD_CODEC: Final = Struct(">17xb")
 _CODEC_MASK: Final = 0x07
 _CHUNK_BYTES: Final = 16 * 1024
 _SMALL_BATCH_BYTES: Final = 2048
-"""If record batches are smaller than this, the search for batches reads a large block that holds many batch headers,
-instead of one header at a time.
+"""The size below which a record batch counts as small.
+
+The search normally reads one batch header at a time. After a small batch, it reads a large block instead, which is
+likely to hold many headers.
 """
 
 
@@ -72,8 +74,10 @@ def readable_end(log: Log, is_read_committed: bool) -> int:
 
 
 def find_batches(log: Log, search: BatchQuery, end_offset: int, finder: GapFinder, wait: bool) -> FoundBatches:
-    """Finds the batches of one segment that hold the requested offsets. It also finds their gaps: the offsets that have
-    no record to deliver. The first batch may exceed `max_bytes`. Raises the same errors as `Log.read`.
+    """Finds the batches of one segment that hold the requested offsets, and their gaps.
+
+    A gap is a range of offsets that have no record to deliver. The first batch is included even if it is larger than
+    `search.max_bytes`. Raises the same errors as `Log.read`.
     """
     found = log.read(search.first_offset, search.max_bytes, max_offset=end_offset, wait=wait)
     if found.file is None:

@@ -1,6 +1,9 @@
 """Reports the records that a share group's members reject, or that reach the delivery limit.
 
-Such failures count as a problem only if no other record succeeds meanwhile, or if the records are dropped.
+Occasional failures are normal. They are reported as a problem in two cases:
+
+- Records keep failing, and members accept none in between.
+- Records are dropped for good, because they reach the delivery limit and the group has no dead letter topic.
 """
 
 from __future__ import annotations

@@ -151,8 +151,9 @@ class InFlightRecords:
     def reschedule(self, settings: ShareSettings, now_s: float) -> None:
         """Applies the share group's changed settings to the records whose delivery is postponed.
 
-        A redelivery backoff is shortened if it exceeds the new setting. Records that wait for a delivery delay become
-        available, and the next fetch checks their age against the new delay.
+        - A record in a redelivery backoff waits no longer than the new backoff allows.
+        - A record in a delivery delay stops waiting. The next fetch checks its age against the new delay, and postpones
+          it again if necessary.
         """
         runs = self.runs
         backoffs = [(run, run.due_s or 0.0) for run in runs.postponed if run.delivery_count and settings.backoff_ms]
@@ -215,9 +216,10 @@ class InFlightRecords:
 
 
 def largest_timeout(expired: Iterable[Run], now_ms: int) -> LockTimeout:
-    """Returns a description of a lock timeout, for diagnostics. `expired` are the records whose locks have expired.
+    """Summarizes the records whose locks have just expired, for diagnostics.
 
-    If these records were acquired by different fetches, only the fetch with the most expired records is described.
+    The records in `expired` are grouped by the fetch that acquired them. The result describes only the largest group:
+    how many records it has, and how many records that fetch had asked for.
     """
     counts: Counter[tuple[str, int, int]] = Counter()
     for run in expired:

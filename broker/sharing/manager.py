@@ -52,8 +52,9 @@ class Acknowledgements(Deferred[PartitionErrors]):
             self._on_written(partition_id, error.with_traceback(None))
 
     def seal(self) -> None:
-        """Signals that all partitions of the request have been added. The result is set as soon as each partition's
-        write to the share coordinator has succeeded or failed.
+        """Signals that `add` has been called for all partitions of the request.
+
+        The result is set once the writes to the share coordinator have ended for all of them, successfully or not.
         """
         self._count_down()
 

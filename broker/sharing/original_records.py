@@ -46,8 +46,10 @@ class OriginalRecords:
         self._timer: asyncio.TimerHandle | None = None
 
     async def read(self, source: SharePartition, offsets: Sequence[int]) -> list[Record | str]:
-        """Returns the original records at the offsets, for copying into dead letters. The list stops early after about
-        READ_BYTES. For a missing record, it has a string that says why the record is missing.
+        """Returns the original records at the offsets, for copying into dead letters.
+
+        In place of a missing record, the list has a string that says why it is missing. Reading stops after about
+        READ_BYTES, so the list can be shorter than `offsets`.
         """
         found: list[Record | str] = []
         batch, size = _DecodedBatch(range(0), {}), 0
@@ -86,8 +88,10 @@ class OriginalRecords:
 
 
 async def _read_batch(source: SharePartition, offset: int) -> _DecodedBatch:
-    """Reads and decodes the batch that contains an offset. Raises ApiError while remote storage is unavailable, so that
-    the dead letter is not written until its original record can be read.
+    """Reads and decodes the batch that contains an offset.
+
+    Raises ApiError if the batch is in remote storage, and that storage is unavailable. The dead letter then waits for a
+    retry, instead of being written without its original record.
     """
     log, limit = source.replica.log, source.replica.settings.rules.max_decompressed_bytes
     read: Callable[[], Buffer] = partial(_read_local, log, offset)

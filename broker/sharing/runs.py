@@ -48,8 +48,9 @@ class Run(msgspec.Struct, gc=False, eq=False):
     state: RecordState
     delivery_count: int
     batch: range
-    """The offsets that were first delivered together with the records of this run (a range of offsets in the same
-    state). These offsets are also redelivered together.
+    """The range of offsets that was first delivered as one unit, and that includes this run.
+
+    That range is also redelivered as one unit, even if it has since been split into several runs.
     """
     member_id: str = ""
     acquired_ms: int = 0
@@ -169,10 +170,10 @@ class Runs:
         run.state = state
 
     def archive_empty(self, run: Run) -> None:
-        """Archives a run of offsets that have no records.
+        """Archives a run (offset range) that has no records.
 
-        The run is merged with adjacent archived runs that have no records either, because nothing else limits the
-        number of such runs.
+        Offsets without records do not count toward the limit on record locks, so any number of these runs could pile
+        up. To save memory, adjacent ones are merged.
         """
         self.set_state(run, ARCHIVED)
         run.is_empty, run.delivery_count = True, 0
@@ -199,8 +200,10 @@ class Runs:
         return due
 
     def merge_finished(self, run: Run) -> None:
-        """Merges an acknowledged or archived run (offset range) with its neighbours in the same state. This saves
-        memory, because any number of records can finish while an earlier record is postponed.
+        """Merges an acknowledged or archived run (offset range) with its neighbours in the same state.
+
+        Finished runs are kept until the start offset passes them, and one postponed record can hold the start offset
+        back for a long time. Merging keeps their memory small meanwhile.
         """
         items, index = self.items, bisect_left(self.items, run.first_offset, key=_FIRST)
         if index == len(items) or items[index] is not run:

@@ -31,8 +31,10 @@ class FetchLimits(NamedTuple):
     min_bytes: int
     max_wait_ms: int
     is_one_partition: bool = False
-    """Whether the fetch returns records from only one partition, the first that has any. As in Kafka, this is set if
-    the fetch must first load the state of share partitions."""
+    """Whether the fetch returns records from only one partition, the first that has any.
+
+    As in Kafka, this is set if the fetch names a share partition that the broker has not loaded yet.
+    """
 
 
 class ShareFetch(Deferred[None]):

@@ -2,18 +2,18 @@
 
 It loads the records' delivery state from the share coordinator, finds records in the log, and writes state changes
 back. One timer serves all locks and postponed records. Waiting fetches are served in the order of their arrival, and
-only while there are records, so an append does not wake a hundred idle workers. A share partition is closed when this
+only while there are records, so an append does not wake a hundred idle members. A share partition is closed when this
 broker stops leading the partition, and then does nothing more. Counterpart: SharePartition.
 
 A new group's start offset comes from `share.auto.offset.reset`. The leader stores that offset at the share coordinator
 as soon as one of these happens:
 
 - There is a record to deliver or delay.
-- The last worker leaves.
-- A worker has waited for 10 s.
+- The last member leaves.
+- A member has waited for records for 10 s.
 
-The start offset may be in remote storage, to which this node may have no access. The group then gets
-KAFKA_STORAGE_ERROR, so that it does not skip the remote records.
+The records at the start offset may be only in remote storage, and this node may have no access to it. Fetches then fail
+with KAFKA_STORAGE_ERROR, instead of skipping those records.
 """
 
 from __future__ import annotations
@@ -58,8 +58,10 @@ from storage.readable_log import RemoteOffsetError
 logger = logging.getLogger(__name__)
 
 REMOTE_READ_BYTES: Final = 1 << 20
-"""The most bytes that a share fetch reads from remote storage. A member's request usually allows 50 MB, which is far
-more than the few hundred records that the member takes.
+"""The most bytes that a share fetch reads from remote storage.
+
+The request's own size limit is usually 50 MB. But a member acquires only a few hundred records per fetch, so most of a
+read of that size would be wasted.
 """
 SEARCHES_AT_ONCE: Final = 4
 """How many consecutive log searches may find nothing to deliver before the fetch yields to the event loop. A search
@@ -68,8 +70,9 @@ finds nothing if the offsets have no records, or if the records are aborted or d
 VERIFY_INTERVAL_S: Final = 5.0
 """How often a share partition checks that its state at the share coordinator has not been replaced.
 
-An offset reset, for example, replaces the state. Each successful write to the coordinator counts as a check. So a
-separate check is made only while members keep fetching without causing any write.
+An offset reset, for example, replaces the state. A successful write to the coordinator also proves that the state is
+still current, and restarts this interval. So a separate request is needed only while members fetch, but nothing is
+written.
 """
 IDLE_START_STORE_S: Final = 10.0
 """How long the leader waits for a new group's first record before it stores the group's start offset anyway.
@@ -259,8 +262,10 @@ class SharePartition:
 
     @property
     def is_busy(self) -> bool:
-        """Whether the share partition should stay open, because a call to the share coordinator or the dead letter
-        topic is pending, or because records are in a redelivery backoff.
+        """Whether the share partition has unfinished work, and so should stay open.
+
+        That is the case while a call to the share coordinator or a write of dead letters is pending, and while a record
+        waits in a redelivery backoff.
         """
         postponed = () if self._records is None else self._records.runs.postponed
         return self._jobs > 0 or any(run.delivery_count for run in postponed)
@@ -268,8 +273,8 @@ class SharePartition:
     def confirm_leadership(self) -> bool:
         """Whether this broker has been the partition's leader ever since the share partition was loaded.
 
-        If the leader epoch has advanced by two or more since the previous call, the result is False, because another
-        broker may have led in between.
+        A leader can keep its role while the leader epoch rises by one. If the epoch has risen by two or more since the
+        previous call, another broker may have led in between, and the result is False.
         """
         state = self.replica.state
         if state.is_leader and state.leader_epoch == self._seen_epoch + 1:
@@ -286,8 +291,9 @@ class SharePartition:
         """Asks the share coordinator whether the stored state has been replaced, and closes the share partition if so.
 
         An offset reset or the deletion of the group replaces the state, and the coordinator does not notify the leader.
-        Both require a group without members, so normally no share partition is loaded at that time. But a dead member's
-        connection may still be open and keep the share partition loaded, with the old state.
+        Normally that is harmless: both operations require a group without members, so the leader has already closed the
+        share partition. But a dead member's connection may still be open. The share partition then stays loaded, with
+        the old state.
 
         By default, the check runs at most once per VERIFY_INTERVAL_S. With `is_urgent` it runs now, and nothing is
         delivered until the coordinator has responded.

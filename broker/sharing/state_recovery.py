@@ -5,13 +5,14 @@ failure or an unclean election truncates the partition to offset 90. The state s
 from 90 on, which the state marks as already processed. Apache Kafka would never deliver these records.
 
 Once the log has grown past 100 again, its end offset no longer reveals the loss. But the leader epochs do. The state
-includes the epoch of the last leader that used it, and that leader cannot have delivered a record from a later epoch.
-So if the state covers such records, it refers to the lost records that had the same offsets.
+includes the epoch of the last leader that used it, say 5. The log shows that the records from offset 90 on were written
+in epoch 6. The leader of epoch 5 cannot have delivered them, so the state must refer to lost records.
 
-There are also harmless reasons for an outdated epoch in the state (see `find_truncation`). If one of them may apply,
-the list of data losses that the controller has recorded decides.
+This test can give a false alarm, because the state's epoch can also be outdated for harmless reasons, such as an offset
+reset (see `find_truncation`). In case of doubt, the state is repaired only if the controller's list of data losses may
+include this one.
 
-The repair happens only when a worker fetches from the partition. Until then, the reported lag is too low.
+The repair happens only when a member fetches from the partition. Until then, the reported lag is too low.
 """
 
 from __future__ import annotations

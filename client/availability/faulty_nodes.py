@@ -11,8 +11,8 @@ from protocol.extensions.node_health import HealthReport, ListenerRole, without_
 SUSPECT_AFTER_MS: Final = 4000
 """How long a disk or listener must have been failing before `can-stop` counts its node as faulty.
 
-The controller waits longer before it acts on such a fault. For `can-stop`, a false alarm costs little, because it only
-delays stopping a node.
+This is shorter than the time after which the controller acts on the same fault. `can-stop` can afford a false alarm,
+which only delays stopping a node.
 """
 
 

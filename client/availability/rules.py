@@ -26,8 +26,8 @@ from protocol.messages.describe_quorum import DescribeQuorumResponse
 FETCH_WAIT_MS: Final = 500
 """How long the quorum's leader may delay its response to a metadata fetch.
 
-The leader may record a fetch's time only when it responds. So the last fetch time that is recorded for a crashed node
-can be this much later than the crash.
+The leader may record a fetch's time only when it responds. So a node that crashes while its fetch is waiting can seem
+to have fetched up to this long after the crash.
 """
 PATIENCE_MS: Final = 4000
 """How long a node may go without fetching metadata before it counts as down."""
@@ -124,8 +124,9 @@ class Obstacle(NamedTuple):
 class LivenessMonitor:
     """Determines which nodes are running, from a series of DescribeQuorum responses.
 
-    A node that has just died stays in the ISR and among the voters for seconds. So a node counts as running only if it
-    has fetched metadata since the first of these responses. All times are from the quorum leader's clock.
+    A node that has just died stays in the ISR and among the voters for seconds, so those lists prove nothing. A node
+    counts as running only if it fetches metadata after the monitor has seen its first response. All times are from the
+    quorum leader's clock.
     """
 
     def __init__(self) -> None:

@@ -187,10 +187,9 @@ def _may_share_host(node: int, other: int, brokers: Mapping[int, RegisteredBroke
 def _may_be_companion(node: int, silent: int, own: Sequence[Directory], is_companion: IsCompanion) -> bool:
     """Whether the unresponsive broker `silent` may run in the same system service as `node`, and so stop with it.
 
-    A broker that does not respond may only be restarting, and may still count as a voter. So it matters whether
-    stopping `node` would stop that broker too.
+    This matters although `silent` does not respond. It may only be restarting, and the quorum may still need its vote.
 
-    Normally a broker's own log directories show which service runs it, but those of `silent` are unknown. So this
+    A broker's log directories normally show which service runs it, but `silent` cannot be asked for them. So this
     function guesses from the two node ids and from `own`, the log directories of `node`.
     """
     return is_companion(silent, node, [each.path for each in own] or [folder_of(".", node)])
@@ -201,9 +200,10 @@ def _why_unwritable(name: TopicPartition, directories: Sequence[Directory]) -> s
 
     Returns None if the broker can write. `directories` are the broker's log directories.
 
-    If no directory lists the replica, the cause is inferred. An offline directory lists no replicas, so if the broker
-    has one, the replica is assumed to be there. Otherwise the disk is assumed to have been too full to create the
-    replica.
+    The replica may be missing from all `directories`, and the cause is then inferred:
+
+    - If a directory is offline, the replica is assumed to be in it, because an offline directory lists no replicas.
+    - Otherwise, the disk is assumed to have been too full to create the replica.
     """
     holding = [each for each in directories if name in each.sizes and not each.error]
     if any(not each.is_full for each in holding):

@@ -347,9 +347,10 @@ class Consumer:
     def _find_positions(self) -> None:
         """Sets the start position of each newly assigned partition.
 
-        This is the committed offset. If there is none, `auto_offset_reset` decides. If an open transaction is
-        committing an offset for a partition, the partition gets no position until the transaction ends (KIP-447).
-        Otherwise its records could be delivered twice.
+        The position is the group's committed offset. If there is none, `auto_offset_reset` decides.
+
+        An open transaction may be about to commit a newer offset for a partition. Starting from the old offset would
+        deliver records twice, so that partition gets no position until the transaction ends (KIP-447).
         """
         new = set(self._assigned) - self._buffer.positions().keys()
         if not new:
@@ -382,7 +383,7 @@ class Consumer:
     def _commit_automatically(self) -> None:
         """Commits the positions if they have changed and auto-commit is on.
 
-        Errors are ignored: the records are then delivered again, or a later commit covers them.
+        Errors are ignored. A later commit usually succeeds, and at worst some records are delivered again.
         """
         if self._settings.auto_commit_s is not None and self._positions() != self._committed:
             with suppress(ClientError):

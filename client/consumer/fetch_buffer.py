@@ -23,10 +23,10 @@ T = TypeVar("T")
 RECORDS_MAX: Final = 10_000
 """The most records in one poll, however small they are."""
 OVERHEAD_BYTES: Final = 2 << 20
-"""How far the fetched bytes may exceed a poll's size limit before the poll ends.
+"""How far the fetched bytes may exceed a poll's size limit before the poll stops collecting records.
 
-The size limit counts only the keys and values that are delivered. Without this second limit, headers and aborted
-records could take unlimited memory.
+A poll's size limit counts only the keys and values that are delivered. Headers and aborted records do not count, so
+without this extra limit they could take unlimited memory.
 """
 
 
@@ -135,7 +135,8 @@ class FetchBuffer:
     def seek(self, offsets: Mapping[TopicPartition, int], epochs: Mapping[TopicPartition, int] | None = None) -> None:
         """Sets the positions of partitions, adding any that are new.
 
-        If a poll result from before the seek is passed to `advance` later, these positions stay unchanged.
+        The caller may still hold a poll result from before the seek. Passing that result to `advance` does not undo the
+        seek.
         """
         for partition, offset in offsets.items():
             self.changes += 1
@@ -188,9 +189,9 @@ class FetchBuffer:
         self.settle()
 
     def settle(self) -> None:
-        """Reserves memory from the shared budget for the buffered records, and drops them if the budget is too small.
+        """Reserves memory for the buffered records from the budget that all consumers share.
 
-        The next poll fetches dropped records again.
+        If the budget has too little left, the records are dropped, and the next poll fetches them again.
         """
         size = sum(len(each.data) for state in self._states.values() for each in state.fetched)
         self._held_bytes = self._budget.exchange(self._held_bytes, size)
@@ -231,8 +232,8 @@ class FetchBuffer:
     def _handle_truncation(self, result: PollResult[T], state: _PartitionState, fetched: Fetched) -> None:
         """Drops a partition's buffered records after the reader has found that its log was truncated.
 
-        If the log now ends before the consumer's position, the position moves back to that end. If the consumer has no
-        offset reset policy, the poll fails instead.
+        The truncation may have cut the log below the consumer's position. With an offset reset policy, the position
+        then moves back to the point of truncation. Without one, the poll fails.
         """
         partition, is_behind = fetched.partition, fetched.start < state.offset
         state.fetched = []

@@ -44,9 +44,10 @@ class DecodedJson(bytes):
 
 
 def without_branch_names(data: bytes | None) -> bytes | None:
-    """Removes the wrappers with which Avro's JSON encoding names a union's branch, as in `{"Cat": {...}}`.
+    """Returns the JSON of a decoded Avro value, without the wrappers that name the branches of unions.
 
-    One JSON path can then find a field in any branch. Returns None if the data has no such wrappers.
+    For example, `{"pet": {"Cat": {"age": 3}}}` becomes `{"pet": {"age": 3}}`. The JSON path `pet.age` then works for
+    every kind of pet. Returns None if the data has no such wrappers.
     """
     return data.without_branch_names if isinstance(data, DecodedJson) and data.decoded.schema_type == "AVRO" else None
 

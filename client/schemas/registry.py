@@ -147,8 +147,9 @@ class Registry:
     def definition(self, schema_id: SchemaId, subject: str | None = None) -> Definition:
         """Fetches a schema by id or GUID.
 
-        An id is unique only within one schema context. Pass `subject` to help the registry find the right context. This
-        works even if `subject` has no context prefix.
+        A registry can have several schema contexts, and the same id can mean a different schema in each. Pass the
+        `subject` that uses the schema, so that the registry can pick the right context. That helps even if the
+        subject's name does not include its context.
         """
         if isinstance(schema_id, str):
             return self._ask(Definition, "GET", f"/schemas/guids/{_part(schema_id)}")
@@ -193,7 +194,8 @@ class Registry:
     def parsed(self, definition: Definition, subject: str = "", *, is_new: bool = False) -> Schema:
         """Parses a schema, fetching the schemas that it refers to. Raises UnusableSchemaError if the schema is invalid.
 
-        With `is_new`, the checks are stricter: they also reject mistakes that older registries accepted.
+        Older registries accepted some mistakes, so these are normally tolerated. Pass `is_new` for a schema that is not
+        registered yet, to reject them too.
         """
         return _ReferenceResolver(self).parsed(definition, context_prefix(subject), is_new=is_new)
 
@@ -229,7 +231,8 @@ class Registry:
     def annotated_version(self, subject: str, version: int) -> AnnotatedVersion:
         """Fetches a subject's version with its metadata and rules, even if it is soft-deleted.
 
-        The schema text is exactly as stored, because the GUID is computed from that text.
+        The registry is asked for the schema text exactly as stored. A schema's GUID is computed from its text, so a
+        reformatted text would give another GUID.
         """
         return self._ask(AnnotatedVersion, "GET", f"{_of(subject)}/versions/{version}", deleted=True, asStored=True)
 

@@ -4,10 +4,10 @@
 
 `decode` is for callers that do not know whether a record has a schema. It limits its requests to the registry:
 
-- If the registry is down or rejects a request, it is not called for PAUSE_S.
+- If the registry is down or rejects a request, the registry is not contacted for PAUSE_S.
 - If the registry does not know an id, that id is not requested again for PAUSE_S.
-- Plain numbers and hashes can look like schema ids. So if a topic's keys or values have many unknown ids, they get only
-  one lookup per second.
+- Plain numbers and hashes can look like schema ids, so every record of a topic may seem to have a new id. After many
+  unknown ids, the lookups for that topic's keys (or values) are limited to one per second.
 """
 
 from __future__ import annotations
@@ -66,9 +66,10 @@ class Decoded(NamedTuple):
 
     @property
     def json_with_message(self) -> bytes:
-        """The JSON in a form that can be encoded with the same schema again.
+        """The JSON, with the name of its Protobuf message type added where that is needed to encode it again.
 
-        For a Protobuf message type other than the schema's first, this adds an `@type` field with the type's name.
+        A Protobuf schema can define several message types, and the encoder assumes the first. For any other type, the
+        JSON gets an `@type` field with the type's name.
         """
         if self.message is None or not self.json.startswith(b"{") or self.json.startswith(b'{"@type"'):
             return self.json
@@ -156,9 +157,11 @@ class Serde:
 
         `part` is `key` or `value`. Returns the encoded data and the record's updated headers.
 
-        The schema id normally goes into the data. It goes into a record header instead if the id is a GUID, or if the
-        record already has a schema id header. An existing header must be updated, because consumers prefer the header
-        to the id in the data.
+        The schema id normally goes at the start of the data. It goes into a record header instead in two cases:
+
+        - The id is a GUID.
+        - The record already has a schema id header. Consumers trust that header over an id in the data, so the header
+          must be updated.
         """
         header = schema_header(part, headers)
         if header is None and isinstance(target.schema_id, int):

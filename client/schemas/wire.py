@@ -51,8 +51,8 @@ def framed(schema_id: SchemaId, payload: bytes) -> bytes:
 def schema_id_in(data: bytes | None) -> int | None:
     """Returns the schema id at the start of a key or value, or None if the data is not in Confluent's wire format.
 
-    Id 0 gives None too, because registries count from 1. A small 8-byte integer, a common kind of key, would otherwise
-    look like data with id 0.
+    Id 0 gives None too, because registries count from 1. This matters for keys that are 8-byte integers: a small number
+    begins with five zero bytes, which would read as the wire format with id 0.
     """
     if not data or data[0] or len(data) < HEAD_BYTES:
         return None

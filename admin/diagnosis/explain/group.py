@@ -93,8 +93,8 @@ class GroupFacts(msgspec.Struct, kw_only=True):
     last_change: MemberChange | UnsetType = UNSET
     """The last rebalance in which members joined or left.
 
-    This may not be the group's latest rebalance. In a cooperative group, for example, one new member causes two
-    rebalances.
+    Later rebalances may have kept the same members. In a cooperative group, for example, the rebalance that adds a
+    member is followed by a second one that hands over the partitions.
     """
     generations_seen: int = 0
     """The number of the group's rebalances that `__consumer_offsets` shows since `seen_since_ms`."""

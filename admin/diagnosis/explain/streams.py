@@ -56,8 +56,8 @@ def collect_facts(group: Group, topology: Topology, status: str | None) -> Strea
 def why_not_ready(topology: Topology, status: str | None = None) -> str:
     """Returns the likely reason why a streams group is not ready.
 
-    `status` is the reason that the coordinator gave, if known. Kafka's protocol sends it only to the group's members.
-    If `status` is None, the reason is inferred from which of the topology's topics exist.
+    `status` is the coordinator's own explanation. It can be None, because Kafka's protocol sends it only to the group's
+    members. The reason is then inferred from which of the topology's topics exist.
     """
     if missing := topology.missing(topology.sources):
         create = command("topic", "create", names=missing[:1])

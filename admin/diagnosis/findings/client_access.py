@@ -81,11 +81,11 @@ def _of_closed_port(
 ) -> Iterator[Finding]:
     """Yields a finding for a broker's client port that this machine cannot connect to.
 
-    The nodes also test each other's ports, and the result depends on what they report:
+    The nodes also try to connect to each other's ports, and their results are taken into account:
 
-    - If their reports already produce a finding for this port, nothing is yielded.
-    - If another node can connect to the port, the fault may be in this machine's network. The finding then says only
-      that the port could not be checked.
+    - If another check already reports that the nodes cannot connect to this port, nothing is yielded.
+    - If a node can connect to the port, the fault may be in this machine's network. The finding then says only that the
+      port could not be checked.
     """
     wanted = broker.id, CLIENTS_LISTENER
     by_peers = [each for peer in snapshot.brokers for each in peer.health.report.listeners]

@@ -102,10 +102,10 @@ def _describe_backlog(backlog: Backlog, snapshot: Snapshot) -> Finding:
 
 
 def find_undecided(snapshot: Snapshot) -> Iterator[FindingKey]:
-    """Yields the keys of the lag findings that can be neither confirmed nor ruled out yet.
+    """Yields the keys of the findings about consumer lag for which there is not enough data yet.
 
-    This is the case if a group's coordinator has only just begun to sample the group's offsets. `doctor --watch` must
-    not treat these findings as resolved.
+    A group's coordinator judges the lag from samples of the group's offsets. If it has only just begun sampling, it may
+    not report a problem that still exists. So `doctor --watch` must not treat these findings as resolved.
     """
     yield from ((kinds.GROUP_STUCK, "", each.group) for each in snapshot.backlogs)
     for each in snapshot.lags:

@@ -61,7 +61,8 @@ def _find_difference(snapshot: Snapshot, key: str, kind: kinds.Kind, consequence
 def _format_setting(broker: Broker, key: str) -> str | None:
     """Returns a broker's setting as `name=value`, or None if the broker has no value for it.
 
-    If the setting has synonyms, `name` is the one that is in effect.
+    A setting can have several names, such as log.retention.ms and log.retention.hours. The result uses the name that
+    takes effect on the broker.
     """
     names = [each.name for each in list_synonyms(key) if each.name in broker.configs]
     return f"{names[0]}={broker.configs[names[0]]}" if names else None

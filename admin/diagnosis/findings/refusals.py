@@ -88,8 +88,8 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
 def _has_note(key: RefusalKey) -> bool:
     """Whether a single rejected request of this kind is enough for `doctor` to show a note.
 
-    This is the case if an ACL denied the request, or if a coordinator rejected a group member. It is not the case if a
-    static member was fenced, because that is normal when a new instance starts before the old one stops.
+    One request is enough if an ACL denied it, or if a coordinator rejected a group member. The exception is a fenced
+    static member. Fencing is normal when a new instance of an application starts before the old one stops.
     """
     return key.kind is RefusalKind.DENIAL or find_member_cause(key) not in (None, MemberCause.INSTANCE_ID_FENCED)
 

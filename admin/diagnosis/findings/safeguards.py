@@ -24,9 +24,10 @@ from protocol.ids import TopicPartition
 
 
 class Case(NamedTuple):
-    """The facts needed to write the remedy for a safeguard, a protection against data loss that a broker has activated.
+    """The facts from which `doctor` writes its advice about an active safeguard.
 
-    If the finding covers several partitions or other things, `subject` names the first.
+    A safeguard is a protection against data loss that a broker activates. `subject` names what is affected, such as a
+    partition. If several things are affected, it names the first.
     """
 
     snapshot: Snapshot
@@ -157,7 +158,7 @@ def _recover_records(case: Case) -> str:
 def _keep_one_history(case: Case) -> str:
     """Returns the remedy for a partition whose replicas have different records.
 
-    This remedy is used as long as `doctor` does not know which of the replicas differ.
+    This general remedy is for the case that `doctor` has no comparison that shows which replicas differ.
     """
     return join_steps(
         advise("compare the replicas", case.command("cluster", "scrub")),

@@ -76,7 +76,8 @@ def _read_numbers(snapshot: Snapshot, key: str) -> list[int]:
 def _find_missing_minimum(snapshot: Snapshot, defaults: _Defaults) -> Iterator[Finding]:
     """Reports that barnabas.topic.min.replicas is not set, if the cluster's topics default to three or more replicas.
 
-    In older releases, `barnabas init` did not set this key. An explicit value of 1 is not reported.
+    The key is missing in clusters that an older release of `barnabas init` has set up. An operator who wants no minimum
+    can set it to 1, which is not reported.
     """
     if defaults.replicas >= _GROWN_REPLICAS and any(MIN_REPLICAS in each.default_keys for each in snapshot.brokers):
         yield Finding(
