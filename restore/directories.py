@@ -67,8 +67,10 @@ class Progress(msgspec.Struct, frozen=True):
     A resumed download skips that many requests.
     """
     log_sizes: list[int] | None = None
-    """The size in bytes of each restored log, or None until the download is complete. A resumed restore must not accept
-    a log that has become smaller than this.
+    """The size in bytes of each restored log, or None until the download is complete.
+
+    If a resumed restore finds that a log is smaller than this, the log has lost data since the download, and must be
+    rejected.
     """
     losses: tuple[Loss, ...] = ()
     holes: dict[str, list[Hole]] = {}

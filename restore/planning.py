@@ -133,7 +133,8 @@ class Planner:
     def check_not_expired(self) -> None:
         """Raises PointExpiredError if a backup point has expired since this planner opened it.
 
-        Call this before reporting missing objects as damage, because expiry deletes objects too.
+        The original cluster may still be running, and deletes the objects of expired points. So call this before
+        reporting a missing object as damage.
         """
         number = min(self._opened_numbers, default=None)
         with suppress(StoreError, BackupFormatError):  # The caller's own error then stands.

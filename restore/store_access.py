@@ -65,7 +65,8 @@ def open_retrying_backup(location: StoreLocation, secret: BackupSecret | None) -
 class RetryingStore:
     """Wraps an object store, and retries read, create and copy requests after transient errors.
 
-    A retried `create` may find that the object exists, because an earlier attempt of the same call has succeeded.
+    A `create` may succeed in the store although its response is lost. The retry then raises ObjectExistsError for the
+    caller's own object.
     """
 
     def __init__(self, store: ObjectStore, sleep: Callable[[float], None] = time.sleep) -> None:

@@ -1,8 +1,9 @@
 """Ends the transactions that were open at the backup point.
 
-A transaction in PREPARE_COMMIT is committed: all its records were acknowledged before that decision, so the backup
-point has them. Every other open transaction is aborted. Then all transactional ids are removed. Otherwise a producer
-that has outlived the original cluster could commit a transaction of which only the first part was restored.
+A transaction in the state PREPARE_COMMIT is committed. All its records were acknowledged before it reached that state,
+so the backup point has them. Every other open transaction is aborted. Then all transactional ids are removed. That
+stops a producer that has outlived the original cluster from committing its open transaction, of which the backup has
+only the first part.
 """
 
 from __future__ import annotations

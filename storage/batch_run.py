@@ -5,8 +5,9 @@ One call handles a *run*: consecutive intact batches in the current format, with
 The run ends before the first batch that breaks one of these conditions. The caller handles that batch in Python.
 
 The C code does not check producer sequences or epochs. It only selects the batches that the caller must apply to the
-producer state. If a producer has many consecutive data batches, only the first and the last five are selected. The
-first may begin a transaction, and the producer state remembers the last five.
+producer state. If a producer has many consecutive data batches, only its first batch and its last five are selected.
+The first batch matters because it may begin a transaction. The last five matter because the producer state remembers
+five batches, to recognize retries.
 """
 
 from __future__ import annotations

@@ -102,8 +102,9 @@ def end_of_first_record(file: File, position: int, end: int, offset: int, wait: 
     """Finds the first batch that is sure to contain a record at or after `offset`, and returns the file position where
     that batch ends. Returns None if there is no such batch between the file positions `position` and `end`.
 
-    Transaction markers normally do not count as records. But a compacted log can have a long run of markers, which
-    would be slow to skip. So after the first `_SEARCH_BYTES`, a marker counts as a record too.
+    Transaction markers do not count as records, so the search skips them. But a compacted log can have a long run of
+    markers, and skipping them all would be slow. So once the search has covered `_SEARCH_BYTES`, it accepts a marker
+    too.
 
     If `wait` is False, raises BlockingIOError instead of waiting for the disk.
     """

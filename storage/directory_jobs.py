@@ -359,7 +359,8 @@ class LoadJob:
     def _remove_half_made(self) -> None:
         """Removes what a failed attempt to create this log has left behind, for example on a full disk.
 
-        That attempt may have been for an earlier topic of the same name. Records and users' files are never removed.
+        The failed attempt may also have been for an earlier topic of the same name. If the folder has any records or
+        users' files, nothing is removed.
         """
         if self._topic_id is None or not self._files.is_dir(self._path):
             return

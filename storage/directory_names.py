@@ -49,7 +49,8 @@ def marked_name(
 ) -> str:
     """Returns the folder name for a deleted, stray or future log.
 
-    With `are_strays_logs`, a stray log gets a name that every Apache Kafka release tolerates.
+    With `are_strays_logs`, a stray log's name ends with `-stray-0` instead of `-stray`. Apache Kafka before 3.7 fails
+    to start if it finds a `-stray` folder.
     """
     suffix = f"-{topic_partition.partition}.{unique_id.hex()}{kind.value}"
     if kind is DirectoryKind.STRAY and are_strays_logs:

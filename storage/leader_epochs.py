@@ -82,8 +82,8 @@ class LeaderEpochs:
     def lower_start(self, epoch: int, offset: int) -> None:
         """Moves the start offset of `epoch` back to `offset`, which shortens the previous epoch.
 
-        Does nothing unless `offset` lies between the start offsets of the previous epoch and of `epoch`, both
-        exclusive.
+        `offset` must be above the previous epoch's start offset, and below the current start offset of `epoch`.
+        Otherwise this does nothing.
         """
         slot = bisect_right(self._start_offsets, offset)
         if 0 < slot < len(self._epochs) and self._epochs[slot] == epoch and self._start_offsets[slot - 1] < offset:

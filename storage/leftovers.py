@@ -260,7 +260,8 @@ def _pieces(source: File, base_offset: int, path: str) -> list[tuple[int, int, i
 def copy_range(files: Files, source: File, path: str, start: int, end: int, *, first: int = 0) -> None:
     """Copies the bytes from `start` to `end` of `source` into a new file, and syncs it.
 
-    `first` only sets the order of the work: the bytes from the position `first` on are copied before the earlier ones.
+    The bytes from the position `first` on are copied before the earlier ones. This matters if those bytes exist only in
+    the page cache, because reading the rest of the file could evict them.
     """
     target = files.open(path, exclusive=True)
     for position in sorted(range(start, end, COPIED_BYTES), key=lambda each: each + COPIED_BYTES <= first):

@@ -371,8 +371,9 @@ class LogLoader:
         """Returns the log end offset after a clean shutdown, or None if the log needs recovery.
 
         `found` is the offset at which the log's batches end now. The recovery point checkpoint says where they ended at
-        the shutdown. A higher checkpoint means either that records were lost, or that the checkpoint is damaged, since
-        it has no checksum. The offsets in between are marked as missing only if one of these facts confirms the loss:
+        the shutdown. If the checkpoint is higher than `found`, records may have been lost. But the checkpoint has no
+        checksum, so it may also be damaged. The offsets in between are marked as missing only if one of these facts
+        confirms the loss:
 
         - There is a producer snapshot at the checkpointed offset. A clean shutdown writes one at the log's end.
         - The last segment's file is gone.
@@ -505,7 +506,8 @@ class LogLoader:
     def _extend_unconfirmed(self, scan: SegmentScan, next_offset: int) -> None:
         """Updates `_unconfirmed` after crash recovery has scanned one more segment.
 
-        `_unconfirmed` describes the log's last batches, if their offsets or leader epochs may be damaged.
+        No checksum covers a batch's offset or leader epoch, and only a later batch can confirm them. `_unconfirmed`
+        describes the last batches scanned so far whose offsets or epochs are still in doubt.
         """
         if self._unconfirmed is not None and self._unconfirmed.is_out_of_order:
             self._unconfirmed = self._unconfirmed._replace(next_offset=next_offset)

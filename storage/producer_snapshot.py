@@ -188,10 +188,11 @@ class ProducerSnapshots:
         return path + DELETED_SUFFIX
 
     def remove_strays(self, segment_base_offsets: Collection[int]) -> None:
-        """Deletes the snapshots whose offset is not the base offset of any segment.
+        """Deletes the producer snapshots that belong to no segment. A snapshot belongs to the segment whose base offset
+        is in the snapshot's name.
 
-        The newest snapshot is kept if it lies beyond the last segment's base offset, because a clean shutdown writes a
-        snapshot at the log end offset.
+        There is one exception. A clean shutdown writes a snapshot at the log end offset, so the newest snapshot is kept
+        if it lies beyond the last segment's base offset.
         """
         self.reload()
         strays = [offset for offset in self.offsets if offset not in segment_base_offsets]

@@ -1,11 +1,15 @@
 """The read-only part of a log: lookups by offset, time and epoch. Safe on any thread, even while another thread changes
 the log.
 
-That is safe because `segments` is replaced, never mutated; each value is read once; segments and indexes keep the data
-that a reader holds (segment.py); and a slice keeps its file open (log_slice.py). A reader that finds a segment's file
-removed by retention or compaction retries with the current segments. A result may be slightly stale but never wrong: a
-read is bounded by the caller's `max_offset` and by the log end offset at the time when the read began. Kafka's
-counterpart: the reading half of UnifiedLog and LocalLog; KIP-74.
+Reading during a change is safe for these reasons:
+
+- The list `segments` is replaced, never mutated, and a reader reads each changing value only once.
+- Segments and indexes keep the data that a reader holds (segment.py), and a slice keeps its file open (log_slice.py).
+- If retention or compaction has removed a segment's file, the reader retries with the current segments.
+
+A result may be slightly stale, but never wrong. A read never goes beyond the caller's `max_offset`, or beyond the
+offset at which the log ended when the read began. Kafka's counterpart: the reading half of UnifiedLog and LocalLog;
+KIP-74.
 """
 
 from __future__ import annotations

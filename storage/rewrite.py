@@ -182,10 +182,11 @@ class RewrittenData:
 
     @contextmanager
     def _allowing_full_disk(self) -> Iterator[None]:
-        """A context manager that catches the error for a full disk, and only notes that the rewrite must be repeated
-        later.
+        """A context manager that ignores a disk-full error while recovered data is written again. It notes the failure,
+        so that the write is repeated later.
 
-        A copy-on-write file system needs space even for a write in place, but a node has to start on a full disk.
+        On a copy-on-write file system, even overwriting existing bytes needs free space. Raising the error would keep a
+        node with a full disk from starting.
         """
         try:
             yield

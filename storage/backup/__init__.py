@@ -6,12 +6,14 @@ reading at points.py.
     metadata/NUMBER-ID the records of a metadata image (encoding.py)
     backup-id          a random id, by which brokers check that they still see the same store; no restore needs it
 
-Points are numbered without gaps and written only if absent, so two writers cannot both continue a backup. A point is
-written after the objects that it lists, and an object belongs to the backup only once a point lists it. A full point
-lists everything; the others list the changes since the point before (state.py). `chain.py` reads them from a store.
+Points are numbered without gaps, and a point is written only if its number is still free. So if two writers try to
+continue a backup, they compete for the same number, and one of them fails. A point is written after the objects that it
+lists, and an object belongs to the backup only once a point lists it. A full point lists everything; the others list
+the changes since the point before (state.py). `chain.py` reads them from a store.
 
-The NUMBER in the key of a data or metadata object is the number of the first point that may list the object. So expiry
-can tell an abandoned object from an upload in progress without relying on a clock.
+The NUMBER in the key of a data or metadata object is the number of the first point that may list the object. Expiry
+uses this number instead of a clock to tell an abandoned object from an upload in progress. It deletes an unlisted
+object only if the object's number is not above that of the oldest retained point.
 
 An encrypted backup has the same objects, each inside an envelope (envelope.py, encrypted_store.py). `opening.py` gives
 all other code a store of plain objects, and `secret_check.py` tells a wrong secret from damage.

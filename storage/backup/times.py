@@ -23,8 +23,10 @@ from msgspec.structs import replace
 from storage.backup.points import ClockStep, PointHeader
 
 SKEW_MS: Final = 2000
-"""The tolerated clock skew between brokers. If a new backup point seems older than the previous one by at most this
-much, the new point simply gets the previous point's time.
+"""The tolerated clock skew between brokers.
+
+If a new backup point seems older than the previous one by at most this much, that does not count as a jump of the
+clock. The new point simply gets the previous point's time.
 """
 STEPS_MAX: Final = 100
 SAME_STEP_MS: Final = 3_600_000
@@ -94,7 +96,8 @@ def with_next_time(previous: PointHeader, time_ms: int, *, may_have_jumped: bool
 
     The copy has the new point's time, and an updated list of the clock's jumps.
 
-    Pass `may_have_jumped=False` if both times are known to come from one steadily running clock.
+    Pass `may_have_jumped=False` if `time_ms` and the previous point's time come from one steadily running clock. A long
+    pause between the two points is then not mistaken for a forward jump.
     """
     number, before_ms = previous.number + 1, previous.time_ms
     steps = [each for each in previous.clock_steps if max(each.number, each.end) > previous.oldest]

@@ -65,8 +65,8 @@ class KeyMap:
     def __init__(self, map_bytes: int, load_factor: float, offsets_max: int) -> None:
         """Allocates the map.
 
-        `offsets_max` is an upper limit on the number of records that the compaction pass will add. With this limit, a
-        small log gets a small table.
+        The table takes at most `map_bytes`. It is smaller if the log needs less: `offsets_max` is the most records that
+        the compaction pass can add.
         """
         self._slots_allowed = max(map_bytes // ENTRY_BYTES, 2)
         slots = min(self._slots_allowed, 2 * offsets_max + 2)
@@ -166,9 +166,9 @@ class KeyMap:
         """Filters the batches in `chunk` from `position` on, and copies the retained records to `target`. This fast
         path exists only in `CompiledKeyMap`; the Python version copies nothing.
 
-        The fast path stops at the first batch that it cannot handle. One example is a batch that loses all its records,
-        but must stay in the log as an empty batch. `last_offsets` identifies the batches that must stay: it is a sorted
-        int64 array of their last offsets.
+        Some batches must stay in the log even if they lose all their records. `last_offsets` is a sorted int64 array
+        with the last offsets of these batches. The fast path stops at the first batch that it cannot handle, for
+        example at one that would have to be kept as an empty batch.
 
         Returns the position at which it stopped, and the numbers of records read, kept, and without a key.
         """

@@ -96,8 +96,8 @@ class DigestLookup:
     def find_sum(self, start_offset: int, end_offset: int) -> int | None:
         """Returns the combined digest of the offsets from `start_offset` to `end_offset`.
 
-        Both must be among the `boundaries` of the digests. Returns None if any batches in between were damaged or not
-        read.
+        Each digest covers a whole range of offsets, so both arguments must be range boundaries
+        (`LogDigests.boundaries`). Returns None if any batches in between were damaged or not read.
         """
         first, end = self.numbers[start_offset], self.numbers[end_offset]
         return self._totals[end] - self._totals[first] & _MASK if self._unknown.isdisjoint(range(first, end)) else None

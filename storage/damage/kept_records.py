@@ -29,8 +29,8 @@ RANGES_MAX: Final = 20
 def merge_ranges(ranges: Iterable[range]) -> list[range]:
     """Sorts offset ranges, and merges those that overlap or touch.
 
-    The result has at most RANGES_MAX ranges. Any further ones are merged into the last, along with the offsets between
-    them.
+    The result has at most RANGES_MAX ranges. If there would be more, the last range is extended to cover all the
+    remaining ranges, and the offsets between them.
     """
     merged: list[range] = []
     for each in sorted(filter(None, ranges), key=lambda each: each.start):

@@ -87,8 +87,9 @@ class LeftoverSearch:
     def _is_whole(self, closed: dict[int, int], active: int, clean_end: int) -> bool:
         """Whether the folder has all segments that the manifest lists, at their recorded sizes.
 
-        If not, the folder and the manifest were copied at different times, or from different brokers. An unlisted
-        segment may then hold the only copy of some records, so the caller must leave it in place.
+        False means that the folder and the saved list of segments (the manifest) were copied at different times, or
+        from different brokers. An unlisted segment may then hold the only copy of some records, so the caller must
+        leave it in place.
         """
         return (
             all(self._size(base_offset) == size for base_offset, size in closed.items())

@@ -128,8 +128,10 @@ class DamageSearch:
         that a crash interrupted, which recovery truncates.
 
         `end_offset` is the offset at which the segment should end. Pass None if the segment may have had unsynced
-        records, because its end is then unknown. A segment may end before `end_offset` simply because compaction has
-        removed its last records. Set `is_short` if those records are known to be lost instead.
+        records, because its end is then unknown.
+
+        If the batches end before `end_offset`, that normally is no damage, because compaction may have removed the last
+        records. Set `is_short` if those records are known to be lost.
         """
         if self._manifest is None:
             return

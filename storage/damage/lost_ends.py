@@ -89,8 +89,8 @@ def _is_incomplete_batch(segment: Segment, hole: Defect) -> bool:
     """Whether the damage is just a batch that is cut off by the end of the file, as when a file is copied during a
     write.
 
-    A complete batch with a damaged length field also seems cut off. Such a batch still matches its checksum, and so
-    gives False.
+    A complete batch also seems cut off if damage has increased its length field. But the bytes up to the end of the
+    file then still match the batch's checksum, and the result is False.
     """
     if hole.fault is not BatchFault.TORN:
         return False

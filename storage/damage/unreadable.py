@@ -22,7 +22,7 @@ covers a megabyte.
 _FILLER: Final = b"\xba\xd5\xec\xf0" * (BLOCK_BYTES // 4)
 """The bytes that stand in for an unreadable block.
 
-Each byte has its top bit set, so any signed integer that begins in these bytes is negative.
+Each byte has its top bit set. So a length or offset that is read from these bytes is negative, and therefore invalid.
 """
 
 

@@ -61,8 +61,8 @@ def expired_unreferenced(
     """Yields the remote segments that are older than retention.ms and share no records with the log. An unclean
     election can leave such segments.
 
-    Normally a segment is deleted when the log start offset passes its end. The segments yielded here need their own
-    rule, because the log may never reach their offsets.
+    Normally a segment is deleted when the log start offset passes its end. But after an unclean election, the log may
+    end far below such a segment, and its start offset may never get that far. So these segments expire by age alone.
     """
     for segment in segments:
         is_needed = lineage.common_end(segment) > segment.start_offset
