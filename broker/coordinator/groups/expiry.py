@@ -161,11 +161,13 @@ class DeletedTopics:
         self._count = 0
 
     def remove(self, topics: Mapping[str, Container[Uuid]], end_offset: int) -> None:
-        """Starts removing the offsets of deleted topics. An offset is removed only if its record in
-        `__consumer_offsets` is below `end_offset`.
+        """Starts removing the committed offsets of deleted topics.
 
         `topics` maps each topic name to the ids of the deleted topics with that name. The zero id matches offsets that
         were stored without a topic id.
+
+        `end_offset` is a position in the shard's `__consumer_offsets` log. Commits that are stored at or after that
+        position are kept, because they may belong to a recreated topic.
         """
         self._count += 1
         _Removal(self._topic_partition, self._store, self._timers, self._count, topics, end_offset)

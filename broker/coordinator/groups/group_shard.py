@@ -262,9 +262,9 @@ class GroupShard:
     def _remove_orphans(self) -> Iterator[None]:
         """Removes the offsets of deleted topics after the shard is loaded, in case an earlier coordinator missed them.
 
-        A topic counts as deleted if this node's metadata lacks it. The topic cannot merely be too new for this node:
-        the metadata already has this node's election as coordinator, and the topic existed before that election, when
-        an earlier coordinator stored its offsets.
+        A topic counts as deleted if it is missing from this node's metadata. That is safe, because the metadata is
+        recent enough. The topic was created before an earlier coordinator stored its offsets, and this node became the
+        coordinator later still. The metadata already has that last event, so it also has the topic's creation.
         """
         topics: set[tuple[str, Uuid]] = set()
         for offsets in (self.store.committed, *self.store.pending.values()):

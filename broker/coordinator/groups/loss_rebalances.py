@@ -9,8 +9,8 @@ committed offset, which can skip records. So not every group rebalances. The fir
 1. A cooperative group never rebalances, because its members would keep their positions anyway.
 2. A group that subscribes to a missing topic does not rebalance, because some clients would assign no partitions.
 3. A group of only Java, librdkafka or franz-go consumers corrects its own positions, and normally does not rebalance.
-   The exception is a group that has committed in every partition, always without a leader epoch. Without epochs, only a
-   new generation lets the coordinator tell commits of old positions from commits of new ones.
+   It does rebalance if it has an offset in every partition and none of them has a leader epoch. Without epochs, the
+   coordinator needs a new generation to tell whether a commit is a position from before the loss.
 4. A group that has committed in every partition rebalances at once.
 5. Any other group rebalances only if it has provably read lost records: a committed offset is beyond the log's new end.
    Before the rebalance, the coordinator commits the start offset of the empty partitions, and gives the group time to
@@ -85,11 +85,11 @@ class LossRebalances:
         return old if old is not None and old.group is self._classic.groups.get(group_id) else None
 
     def is_ending(self, group_id: str, generation: int | None, loss: Loss) -> bool:
-        """Whether the coordinator has decided to rebalance the group because of `loss`, and `generation` is from before
-        that rebalance.
+        """Whether `generation` is ended by a rebalance that the coordinator has scheduled because of `loss`.
 
-        `loss` is the event in which a partition's log lost its last records. If `generation` is None, the group's
-        current generation is checked.
+        `loss` is the event in which a partition's log lost its last records. The result is True for the generation in
+        which the rebalance was scheduled and for earlier ones, even after the rebalance. If `generation` is None, the
+        group's current generation is checked.
         """
         old = self._find(group_id)
         if old is None or loss.time_ms < old.since_ms:

@@ -50,11 +50,11 @@ At the limit, the oldest entry is dropped. The group's next commit in that parti
 position, and be moved back. This can repeat records, but never skips any.
 """
 POLL_INTERVAL_MS: Final = 300_000
-"""For how long after a log has lost records a commit from outside the group may be a consumer's old position.
+"""For how long after a log has lost records a commit without a generation is assumed to come from a consumer.
 
-A commit without a generation comes either from a consumer that uses `assign()` or from an admin tool. During this time,
-it is assumed to come from a consumer that kept running through the loss, and may be moved back. Afterwards it is
-assumed to come from an admin tool.
+Such a commit comes either from a consumer that uses `assign()` or from an admin tool. A consumer may still have its
+position from before the loss, so its commit may have to be moved back. After this time, the coordinator assumes an
+admin tool.
 """
 NO_EPOCH: Final = -1
 LATEST: Final = -1
@@ -75,8 +75,8 @@ class LostOffsets:
         self.corrects_reads = False
         """Whether OffsetFetch must check its results for offsets that point to lost records, and move them back.
 
-        This is True from the time a log loses records until all corrected offsets are stored and the loss is no longer
-        recent.
+        This becomes True when a log loses records. It becomes False again once a day has passed and all corrected
+        offsets are stored.
         """
         self._store = store
         self._classic = classic
@@ -180,7 +180,9 @@ class LostOffsets:
     def _was_moved_back(self, key: OffsetKey) -> bool:
         """Whether a committed offset seems to have been moved back already, after its partition lost records.
 
-        An earlier coordinator may have moved the offset back, and then stopped before rebalancing the group.
+        That is assumed if the offset equals the log's end after the loss, and was stored after the loss. The check
+        matters after a failover: the previous coordinator may have moved the offset back, but stopped before it
+        rebalanced the group.
         """
         return any(
             each.committed_offset == loss.end_offset >= 0 and each.commit_timestamp_ms > loss.time_ms
@@ -282,8 +284,9 @@ class LostOffsets:
     ) -> bool:
         """Whether the offset in a commit is a position from before the log lost records.
 
-        New records reuse the lost offsets, so the offset alone does not answer this. If the answer is unclear for a
-        transactional commit, this raises ILLEGAL_GENERATION. A wrong guess would break exactly-once processing.
+        New records reuse the lost offsets, so the offset alone does not answer this. For a commit in a transaction, a
+        wrong guess would break exactly-once processing. So if the answer is unclear for such a commit, this method
+        raises ILLEGAL_GENERATION.
         """
         if loss.end_offset < 0 or (offset <= loss.end_offset and offset != LATEST):
             return False

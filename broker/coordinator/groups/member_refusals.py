@@ -1,4 +1,4 @@
-"""Records each client that a group rejects because of a setting.
+"""Records when a group rejects a client because a setting of the client or the broker has to change.
 
 The rejection goes to the node's log, and to the node's table of refused requests. Errors that clients handle by
 themselves, such as MEMBER_ID_REQUIRED, UNKNOWN_MEMBER_ID and NOT_COORDINATOR, are not recorded.

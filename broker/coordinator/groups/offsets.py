@@ -62,7 +62,7 @@ class Offsets:
     def of_topic(self, group_id: str, topic: str) -> dict[int, OffsetAndMetadata]:
         """Returns the mutable dict of a group's offsets in a topic, creating it if needed.
 
-        The caller must leave at least one offset in it, and keep `count` up to date.
+        The caller must not leave the dict empty, and must update `self.count` when it adds or removes offsets.
         """
         try:
             return self.by_group[group_id][topic]

@@ -58,7 +58,8 @@ if TYPE_CHECKING:
 
 TOPICS_PER_GROUP_MAX: Final = 1000
 DEFAULT_START_MS: Final = 60_000
-"""For how long after a topic's deletion OffsetFetch returns 0 for a missing offset in the recreated topic.
+"""For how long after a topic is deleted OffsetFetch returns 0, instead of "no offset", for the partitions of a new
+topic with the same name.
 
 The time is limited, because monitoring tools mistake the 0 for a real commit.
 """
@@ -81,7 +82,8 @@ class _Deletions:
     recent: dict[str, int | None] = field(default_factory=dict)
     """The topics that were deleted within the last DEFAULT_START_MS, by name.
 
-    Each value is the group epoch of the first OffsetFetch for the recreated topic, or None before that request.
+    Each value is the group epoch in which a member first fetched the offsets of the recreated topic. It is None until
+    then.
     """
     has_commits: bool = False
     """Whether the group had offsets when its topic was deleted, or committed offsets before the topic was recreated."""

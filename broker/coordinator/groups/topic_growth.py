@@ -43,7 +43,8 @@ class TopicGrowth:
     def refresh(self) -> None:
         """Finds the partitions that were added to topics since the previous call, and reports them.
 
-        A request may call this too, because requests see new metadata before the coordinator is notified of the change.
+        The coordinator calls this when it is notified of new metadata. A request can see that metadata before the
+        notification, so request handling calls this too.
         """
         image, known = self._topics.image, self._known.by_id
         if image is self._known:

@@ -263,10 +263,13 @@ class Coordinator(Generic[S]):
         ids_of: Callable[[S], Iterator[str]],
         operation: Callable[[S, Sequence[str], int], CoordinatorResult[list[T]]],
     ) -> tuple[ErrorCode, list[T]]:
-        """Runs a listing operation over the ids that `ids_of` yields in every shard of this node.
+        """Collects the items of a listing, such as ListGroups, from all shards of this node.
 
-        Returns all items, or the first error. Each iteration of the event loop handles some of the ids of one shard.
-        Shards that are unloaded meanwhile are left out.
+        `ids_of` yields a shard's group ids or transactional ids, and `operation` turns ids into items. Only a limited
+        number of ids is handled in each iteration of the event loop. If a shard is unloaded meanwhile, its remaining
+        ids are skipped.
+
+        Returns (NONE, all items), or (the first error, an empty list).
         """
         items: list[T] = []
         for partition in self.runtime.partitions():

@@ -68,7 +68,8 @@ class LatestRecords:
 
     Coordinator logs are compacted, so the last record of each key is all that a shard needs. But compaction lags, and
     never touches the active segment. That segment may hold a million commits of a thousand groups. Decoding and
-    replaying them all takes ten seconds or more, whereas finding the last ones takes a microsecond per record.
+    replaying them all takes ten seconds or more. Scanning them for the last commit of each key takes only a microsecond
+    per record.
 
     The scan is told the outcome of each transaction in advance, so it ignores the markers:
 
@@ -76,7 +77,7 @@ class LatestRecords:
     - Records of committed transactions are treated as ordinary records.
     - Records of open transactions are kept as pending, in addition to the last committed record of their key.
 
-    Tombstones are kept, and clear the pending records of their key.
+    A tombstone is kept like any other last record. It also removes the earlier pending records of its key.
     """
 
     def __init__(self, undecided: Mapping[int, int]) -> None:

@@ -51,7 +51,7 @@ class CoordinatorResult(msgspec.Struct, Generic[T], eq=False):
     """The result of an operation on a shard: a reply, and the records to append.
 
     `saw` names the groups or transactional ids whose state the reply shows. The reply is sent only when their records
-    are committed. None means all of the shard's groups or ids, and `()` means none.
+    are committed. With `saw=None`, this applies to all groups or ids of the shard. With `saw=()`, it applies to none.
 
     With `is_atomic`, the records go into one batch. Otherwise they may be split into several.
     """

@@ -1,9 +1,9 @@
 """The timers of a shard. Each timer has a key, and is replaced when the key is scheduled again. All timers are
 cancelled when the shard is unloaded.
 
-Every heartbeat prolongs a session, so prolonging a timer has to be cheap. It therefore only updates its stored
-deadline, and leaves the event loop's alarm unchanged. If the alarm fires before the stored deadline, it is set again
-for the remaining time. Kafka's counterpart: CoordinatorTimerImpl over the SystemTimer.
+Every heartbeat prolongs a session, so prolonging a timer has to be cheap. Prolonging only changes the timer's stored
+deadline. The event loop still calls the timer at the old deadline, and the timer then schedules itself again for the
+remaining time. Kafka's counterpart: CoordinatorTimerImpl over the SystemTimer.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ class LoopAlarms:
     """Schedules callbacks on the running event loop, at deadlines that are measured by the node's clock.
 
     Thousands of callbacks may be due at once, for example for all members of a group, or in all shards after topics are
-    deleted. These callbacks are then spread over as many loop iterations as needed.
+    deleted. Running them together would block the event loop, so they are spread over several loop iterations.
     """
 
     def __init__(self, clock: Clock) -> None:

@@ -1,7 +1,8 @@
 """The client through which the group coordinator and partition leaders call the share coordinators.
 
 A share partition's key hashes to a partition of `__share_group_state`, whose leader is the key's coordinator. The first
-call triggers the creation of that topic. The coordinator of this node is called without a connection.
+call triggers the creation of that topic. If the coordinator is on this node, it is called directly instead of over the
+network.
 
 Each key has at most one call in progress, and further calls for that key wait in a queue. Queued writes are merged into
 one write. A call is repeated while its coordinator is moving or loading, for `PATIENCE_S` at most. Retries are safe,
@@ -36,8 +37,10 @@ if TYPE_CHECKING:
     from broker.coordinator.share_state.remote_coordinator import CoordinatorConnection, RemoteCoordinator
 
 PATIENCE_S: Final = 20.0
-"""How long a call to the share coordinator is retried. This is longer than it takes to fence a dead broker, but shorter
-than the clients' request timeout.
+"""How long a call to the share coordinator is retried.
+
+This is longer than the controller needs to fence a dead broker, so a retry can reach the new coordinator. It is shorter
+than the clients' request timeout, so a client gets a response before it gives up.
 """
 BACKOFF_S: Final = 0.01
 BACKOFF_MAX_S: Final = 0.5

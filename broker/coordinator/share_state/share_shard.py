@@ -53,11 +53,11 @@ class LogPruner:
     """Keeps a shard's partition of `__share_group_state` short, by deleting its obsolete records.
 
     The topic is not compacted, because a share partition's state is its last snapshot plus all later updates. Instead,
-    the log is deleted up to the oldest snapshot that is still needed. Two kinds of share partition would keep an old
-    snapshot forever, and so block the deletion:
+    the log is deleted up to the oldest snapshot that is still needed. A snapshot that is never replaced would block the
+    deletion forever. This class prevents that in two cases:
 
-    - A share partition without traffic. It gets a new snapshot periodically.
-    - A share partition of a deleted topic. It gets a tombstone.
+    - A share partition without traffic gets a new snapshot periodically.
+    - A share partition of a deleted topic gets a tombstone.
 
     Counterparts: ShareCoordinatorOffsetsManager, snapshotColdPartitions and maybeCleanupShareState of the shard.
     """
@@ -97,10 +97,11 @@ class LogPruner:
 
     @property
     def _records_max(self) -> int:
-        """The number of new records after which the shard's log is pruned, which deletes its obsolete records.
+        """The number of new records after which the obsolete records of the shard's log are deleted.
 
-        Each pruning may write a new snapshot of every share partition. With a fixed number and many share partitions,
-        the log would consist mostly of these snapshots. So the number grows with the number of share partitions.
+        This is the configured number or four times the number of share partitions, whichever is greater. Before each
+        deletion, every share partition may get a new snapshot. If the number were fixed, the log of a shard with many
+        share partitions would consist mostly of those snapshots.
         """
         return max(self._settings.records_between_prunings, 4 * len(self._states))
 

@@ -103,7 +103,8 @@ class Write(NamedTuple):
         """Returns (start offset, count of completed deliveries) after this write, given the two values before the
         write.
 
-        The pair never moves backwards, so a write that arrives late or twice does no harm.
+        The result is the greater of the old pair and this write's pair, compared by start offset first. So a write that
+        arrives late or twice cannot undo progress.
         """
         return max((start_offset, complete_count), (self.start_offset, self.delivery_complete_count))
 

@@ -3,9 +3,9 @@
     EndTxn -> PREPARE_COMMIT or PREPARE_ABORT appended -> committed: answer, and markers to the leaders
            -> all markers written: COMPLETE appended
 
-`decisions.py` is pure: the state of a transactional id and a request give the next state, or an error. The state
-changes only when its record is appended, so a change that could not be appended has no effect, and failures use up no
-epochs.
+The functions in `decisions.py` are pure. They take the state of a transactional id and a request, and return the next
+state or an error. The next state takes effect only when its record is appended. So a failed append changes nothing, and
+does not use up a producer epoch.
 
 `marker_sender.py` sends markers only after the decision is committed, also after a failover. It resends the markers
 until each leader has answered or the partition is deleted.

@@ -5,11 +5,11 @@ clients, the coordinator is asked to add the partition. Older clients add it the
 only verifies. The coordinator is the leader of the `__transaction_state` partition that the transactional id hashes to.
 
 At most one request is in flight to each remote broker. Calls that arrive meanwhile are queued, and sent together in the
-next request. That request can have only one entry per transactional id. So a new call replaces a queued call for the
-same id, on which the producer has given up. But if the queued call has a newer producer epoch, the new call fails
-instead.
+next request. That request can have only one entry per transactional id. If a call arrives while another call for the
+same id is queued, the producer has given up on the queued one, so the new call replaces it. But if the queued call has
+a newer producer epoch, the new call fails instead.
 
-Without a response the error is NETWORK_EXCEPTION, which makes the producer retry. Counterpart:
+If the coordinator does not respond, the call fails with NETWORK_EXCEPTION, which makes the producer retry. Counterpart:
 AddPartitionsToTxnManager.
 """
 

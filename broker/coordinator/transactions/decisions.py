@@ -152,7 +152,8 @@ def end_transaction(
 ) -> Decision:
     """Returns the next state of a transactional id after an EndTxn request, or an error.
 
-    Clients before transaction version 2 have different rules for epochs and retries.
+    `client_version` is the transaction version that the client uses. From version 2 on, each EndTxn bumps the producer
+    epoch. Before version 2, the epoch stays the same.
     """
     if transaction is None:
         return ErrorCode.INVALID_PRODUCER_ID_MAPPING

@@ -49,8 +49,10 @@ class LossRecovery:
         self.to_retire: dict[str, None] = {}
         self.to_abort: dict[str, None] = {}
         self._marked: set[str] = set()
-        """The transactional ids that are waiting to be fenced (`to_retire`), and whose last commit marker is written in
-        every partition. Their producer ids can now be safely fenced.
+        """The transactional ids in `to_retire` that no longer wait for commit markers.
+
+        An id whose transaction was being committed cannot be fenced until every partition has the commit marker. The id
+        is added here at that point.
         """
         self._is_loaded = False
 
@@ -93,9 +95,9 @@ class LossRecovery:
     def _wait_for_markers(self, transaction: Transaction, commit: Commit) -> None:
         """Polls the partitions of a committed transaction until all have written the commit marker.
 
-        Until then, the transactional id gets no new producer. The reason is that a partition without the marker learns
-        the outcome from the stored `Commit`. The shard keeps only the last `Commit` of each id, so a new producer's
-        commit would overwrite it while that partition still needs it.
+        A partition that lacks the marker learns the outcome from the `Commit` that the shard has stored. The shard
+        keeps only the last `Commit` of each transactional id, so the next producer's commit would overwrite it.
+        Therefore the id gets no new producer until the polling has ended.
         """
 
         def accept(found: CheckResult) -> bool:

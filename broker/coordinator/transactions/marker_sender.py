@@ -364,10 +364,10 @@ class _MarkerQueue:
             self._task = asyncio.get_running_loop().create_task(self._run())
 
     def take_if(self, condition: Callable[[MarkerEntry], bool]) -> list[MarkerEntry]:
-        """Removes and returns the queued entries that meet a condition.
+        """Removes and returns the queued markers that meet a condition, such as belonging to another leader now.
 
-        The request in flight is cancelled if all of its entries meet the condition too, because the remote broker may
-        never respond.
+        If all markers in the request in flight meet the condition too, that request is cancelled. Otherwise they could
+        wait for a broker that never responds.
         """
         taken = [entry for entry in self._queue if condition(entry)]
         if taken:

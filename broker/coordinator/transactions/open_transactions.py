@@ -3,9 +3,9 @@
 A transaction can stay open forever if its partition has lost the marker, or if its coordinator has lost the record of
 the transaction. So the partition's leader asks the coordinator how to end the transaction (loss_recovery.py).
 
-The partition's log has only the producer id, but it is the transactional id that determines the coordinator. The leader
-therefore asks all coordinator shards. It treats the producer as unknown, and aborts the transaction, only once every
-shard has replied that it does not know the producer id.
+The leader cannot tell which coordinator to ask. That depends on the transactional id, and the partition's log has only
+the producer id. So the leader asks all coordinator shards. If every shard replies that it does not know the producer
+id, the leader aborts the transaction.
 
 This module is a metadata publisher, and runs after the publishers that elect the coordinators.
 """
@@ -39,10 +39,11 @@ from storage.producer_entry import RECOVERY_MARKER_VERSION
 RETRY_S: Final = 0.05
 RETRY_MAX_S: Final = 1.0
 LATE_APPEND_S: Final = 30.0
-"""How long to wait before open transactions are checked a second time, after a coordinator's log has lost records.
+"""After a coordinator's log has lost records, this broker looks for open transactions at once, and again after this
+delay.
 
-The coordinator may have allowed an append just before the loss. If that append is still waiting for a slow disk, the
-first check does not see the transaction as open.
+The coordinator may have allowed a transaction's first append just before the loss. If that append is still waiting for
+a slow disk, the first search misses the transaction.
 """
 ASKED_AT_ONCE: Final = 200
 

@@ -12,10 +12,11 @@ parts are synced in this order:
 With a single replica, adding partitions to a transaction also waits for a sync. The flusher combines the syncs of
 concurrent transactions.
 
-A step is skipped only if the leader's recovery point shows that the data is already on disk. The flush settings are no
-proof of that, because they differ between nodes and may change during a transaction. Step 1 always needs a round trip
-to the leaders. The coordinator sees neither the transaction's last writes nor the flush settings under which each
-leader made them.
+A sync is skipped only if the leader's recovery point shows that the data is already on disk. The flush settings are no
+proof of that, because they differ between nodes and may change during a transaction.
+
+For step 1, the coordinator must always ask the leaders. It does not know which records they have appended for the
+transaction, or which flush settings applied at the time.
 """
 
 from __future__ import annotations

@@ -8,8 +8,8 @@
 
 A Transaction is immutable. Each change is a function that returns the next state, and that state takes effect only once
 it is in the log. So a change whose record could not be appended has no effect. Counterpart: TransactionMetadata,
-TransactionState, TxnTransitMetadata (KIP-98, KIP-360, KIP-890). Two states of Kafka's are missing: PrepareEpochFence,
-which ends before anybody could see it, and Dead, which stands for the removal of a record.
+TransactionState, TxnTransitMetadata (KIP-98, KIP-360, KIP-890). Two of Kafka's states are not needed here:
+PrepareEpochFence, which clients never see, and Dead, which only means that the id's record is being removed.
 """
 
 from __future__ import annotations

@@ -1,10 +1,14 @@
 """Writes the markers that end transactions, in the partitions that this broker leads.
 
-This module handles WriteTxnMarkers requests. A marker is a control batch of a producer. The leader appends it after the
-checks of producer_entry.py. The marker's producer epoch must not be older than the last one in the log, and from
-transaction version 2 on it must be newer. The sending coordinator must not have been replaced. The marker takes effect
-when the high watermark passes it. The group coordinator writes the markers of `__consumer_offsets`, because they change
-its state.
+This module handles WriteTxnMarkers requests. A marker is a control batch of a producer. The leader appends it after two
+checks (producer_entry.py):
+
+- The marker's producer epoch must not be older than the last one in the log. From transaction version 2 on, it must be
+  newer.
+- The coordinator that sent the marker must not have been replaced.
+
+The marker takes effect when the high watermark passes it. The group coordinator writes the markers of
+`__consumer_offsets`, because they change its state.
 
 The transaction coordinator of this same broker calls `write_markers`, without a request. Counterpart:
 KafkaApis.handleWriteTxnMarkersRequest; KIP-98, KIP-890, KIP-1228.

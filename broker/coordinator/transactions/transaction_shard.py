@@ -152,8 +152,10 @@ class TransactionShard:
         self._counters = counters
         self._refusals = refusals
         self._announced: dict[int, tuple[object, Transaction]] = {}
-        """The Transactions that the last operation encoded as records. Each key is the `id()` of a record's value.
-        Replay takes the Transaction from here instead of rebuilding it from the record.
+        """A cache of the Transactions that the last operation has encoded as records, so that replay need not rebuild
+        them.
+
+        It maps `id(value)` to (value, Transaction), where `value` is the value of a record.
         """
 
     # ---- replay
@@ -443,9 +445,10 @@ class TransactionShard:
             self._markers.send(pending)
 
     def _unsynced(self, partitions: Iterable[TopicPartition]) -> list[TopicPartition]:
-        """Returns those of `partitions` that may not have synced the transaction's last record to disk yet.
+        """Returns those of `partitions` in which the transaction's last record may not be on disk yet.
 
-        That record must already be replicated. Call this only for a transaction that must be synced.
+        Call this only after that record is replicated, and only for a transaction that needs disk syncs
+        (`Partitions.needs_sync`).
         """
         is_synced = self._partitions.is_synced_and_replicated
         return [each for each in partitions if not is_synced(each)]

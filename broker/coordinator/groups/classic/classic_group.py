@@ -71,9 +71,10 @@ class ClassicGroup:
     """The generation that each member last received, by member id. It is filled only after a consumer group is
     downgraded to a classic group.
 
-    In a consumer group, each member has its own epoch, which classic members use as their generation. So after a
-    downgrade, a member's generation may be older than the group's. This coordinator accepts the older generation until
-    the next rebalance. Kafka rejects it, and the member loses its partitions and its open transaction.
+    In a consumer group, each member has its own epoch, and a classic member treats its epoch as the generation. A
+    member's epoch may be behind the group's. So after a downgrade, the member may still send an older generation than
+    the group has. This coordinator accepts the older generation until the next rebalance. Kafka rejects the older
+    generation, and the member loses its partitions and its open transaction.
     """
     protocol_type: str | None = None
     protocol_name: str | None = None
@@ -105,8 +106,8 @@ class ClassicGroup:
     Partitions that were added since then may need a rebalance (growth_rebalances.py).
     """
     may_lack_leader: bool = False
-    """Whether the member that leads the group may be unaware of its role. Only the leader watches for new partitions,
-    so in that case no member does.
+    """Whether the group's leader may not know that it is the leader. Only a member that knows this watches for new
+    partitions, so new partitions may go unnoticed.
 
     This flag is not stored in the log. After the shard is loaded, the leader is assumed to know its role.
     """

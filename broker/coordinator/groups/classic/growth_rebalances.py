@@ -171,14 +171,14 @@ class GrowthRebalances:
     def _protect_positions(
         self, wait: _Wait, assigned: Mapping[str, set[int]], now_ms: int
     ) -> CoordinatorResult[None] | None:
-        """Delays a rebalance until the assigned partitions have committed offsets, or until a timeout.
+        """Delays a rebalance until the group has a committed offset in each assigned partition, or until a timeout.
 
         After a rebalance, a partition without a committed offset is read from `auto.offset.reset`, which can skip
         records. If such a partition is empty, this method commits its start offset. If it has records, this method
         waits for the group to commit.
 
-        A group that has never committed is not delayed, and gets no commits from this method. Such a group would never
-        advance the offsets, and so would rewind to them at every restart.
+        A group that has never committed is not delayed, and this method commits nothing for it. Such a group would
+        never update the committed start offsets, so it would read from the start again after every restart.
 
         Returns None when the group may rebalance. Otherwise returns a result with any offsets to commit.
         """

@@ -3,10 +3,11 @@
 The fields of GroupMetadataValue are persistent; `awaiting_join`, `awaiting_sync` and `is_new` are soft state.
 Counterpart: ClassicGroupMember.
 
-The coordinator reads only part of the metadata that consumers send to one another. It needs the subscribed topics,
-because offsets of topics in use must not expire or be deleted. It needs the assigned and owned partitions, to check
-that every partition has an owner. All versions of the metadata begin with the fields of version 0, so it is parsed as
-version 0 where those fields are enough. Counterpart: ConsumerProtocol.
+Consumers exchange their subscriptions and assignments through the coordinator, which reads only part of this metadata.
+It needs the subscribed topics, because offsets of topics in use must not expire or be deleted. It needs the assigned
+and owned partitions, to check that every partition has an owner. All versions of the metadata begin with the fields of
+version 0. So when the coordinator needs only those fields, it parses any version as version 0. Counterpart:
+ConsumerProtocol.
 """
 
 from __future__ import annotations
@@ -110,9 +111,9 @@ class ClassicMember:
     def has_satisfied_heartbeat(self) -> bool:
         """Whether the member needs no heartbeats now, because it is waiting for a JoinGroup or SyncGroup response.
 
-        This is always False for a new member, which learns its id only from the JoinGroup response. If its client gives
-        up waiting and sends JoinGroup again, the coordinator creates a second member. Nobody uses the first member
-        then, so that member must be able to time out.
+        This is always False for a new member, because a new member must be able to time out while it waits. Its client
+        learns the member id only from the JoinGroup response. If the client gives up and sends JoinGroup again, the
+        coordinator creates a second member, and only a timeout removes the first.
         """
         return not self.is_new and (self.awaiting_join is not None or self.awaiting_sync is not None)
 

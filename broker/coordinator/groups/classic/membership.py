@@ -463,10 +463,11 @@ def _is_compatible(group: ClassicGroup, sender: ClassicMember | None, request: J
 
 
 def _when_committed(group: ClassicGroup, reply: Callable[[ErrorCode], None]) -> CoordinatorResult[None]:
-    """Replies once the group's current generation is committed to the log. Kafka replies at once.
+    """Calls `reply` after the group's current generation is committed to the log. Kafka replies without waiting.
 
-    Just after a failover, the generation may still be uncommitted. If this coordinator then failed too, the next
-    coordinator could reuse the generation number.
+    Just after a failover, the record with the generation may still be uncommitted. If this coordinator sent the
+    generation to a member and then failed too, the record could be lost. The next coordinator could then use the same
+    generation number again.
     """
     return CoordinatorResult(None, saw=(group.group_id,), on_done=lambda error, _: reply(append_error(error)))
 

@@ -1,13 +1,16 @@
 """The rebalance of a classic group: its phases, and the timers that end them.
 
-    join phase   ends when every member has sent JoinGroup, or at the rebalance timeout; dynamic members that have not
-                 rejoined by then are removed. The first one, from Empty, ends after a delay that new members prolong.
-    sync phase   ends when the leader's assignment is committed. Members that send no SyncGroup within the rebalance
-                 timeout are removed, and there is another rebalance.
-    session      a member that neither sends heartbeats nor waits for an answer for its session timeout is removed.
+- The join phase ends when every member has sent JoinGroup, or at the rebalance timeout. Dynamic members that have not
+  rejoined by then are removed. If the group was empty, the join phase ends after the initial rebalance delay instead,
+  and new members extend that delay.
+- The sync phase ends when the leader's assignment is committed. Members that send no SyncGroup within the rebalance
+  timeout are removed, and there is another rebalance.
 
-All of this is soft state. The callers write the outcome to the log. Counterpart: the classic half of
-GroupMetadataManager; KIP-62, KIP-134, KIP-345, KIP-394.
+In any phase, a member is removed if it sends no heartbeat for its session timeout. Members that are waiting for a
+response need no heartbeats (see `ClassicMember.has_satisfied_heartbeat`).
+
+The phases and timers are kept only in memory. The callers write the outcome of a rebalance to the log. Counterpart: the
+classic half of GroupMetadataManager; KIP-62, KIP-134, KIP-345, KIP-394.
 """
 
 from __future__ import annotations
@@ -119,7 +122,8 @@ class ClassicRebalancer:
     def cancel_phase_timers(self, group_id: str) -> None:
         """Cancels a group's join and sync timers, when the group is deleted or a group of another type replaces it.
 
-        Otherwise, after an upgrade to a consumer group and a later downgrade, the old timers could still fire.
+        For example, a classic group is upgraded to a consumer group, and soon downgraded again. Unless they are
+        cancelled, the timers of the first classic group could fire for the second one.
         """
         self._timers.cancel(_join_key(group_id))
         self._timers.cancel(_sync_key(group_id))
@@ -140,8 +144,8 @@ class ClassicRebalancer:
         retry the interrupted reset after the rebalance, and skip to the end of the log. So the join phase is extended
         by `RESET_WAIT_MS`, which lets the resets finish first.
 
-        The join phase is not extended if a partition lacks a committed offset. After the rebalance, the group may start
-        at the end of that partition, and would miss the records that were produced during the extension.
+        The join phase is not extended if a partition lacks a committed offset. The group may start reading that
+        partition at its end after the rebalance, so a longer rebalance would skip more records.
         """
         group.awaits_resets = True
         return self.prepare_rebalance(group, reason, now_ms)

@@ -28,7 +28,8 @@ WAITING_PER_GROUP_MAX: Final = 100
 class WaitingJoins:
     """Delays a JoinGroup request while it is unknown whether the sender shares an assignor with the group.
 
-    The request is retried during the join phase of a rebalance.
+    A rebalance makes the members send their lists of assignors again. Meanwhile, the coordinator retries the delayed
+    request every `RETRY_MS`.
     """
 
     def __init__(self, rebalances: ClassicRebalancer, timers: ShardTimers) -> None:

@@ -77,8 +77,9 @@ class ClassicMembers:
 
         The group needs a common protocol in case it is later downgraded to a classic group.
 
-        The coordinator may not know all protocols of some members. If the check cannot be decided without those
-        protocols, the error is retriable. Those members are then told to rejoin, which makes them send their protocols.
+        For some members, the coordinator may know only one of their protocols. If the outcome depends on their other
+        protocols, this method raises a retriable error. Those members are then told to rejoin, which makes them send
+        all their protocols.
         """
         names = [each.name for each in request.protocols]
         if any(group.classic_protocols.get(name, 0) == group.classic_count for name in names):
@@ -150,8 +151,8 @@ class ClassicMembers:
     ) -> CoordinatorResult[None]:
         """Converts a consumer group to a classic group, because all its members now use the classic protocol.
 
-        This happens when a static member restarts with the classic protocol, and it was the last member that used the
-        consumer protocol. If all members already have their target assignment, no rebalance is needed.
+        This happens when the last member with the consumer protocol is static, and restarts with the classic protocol.
+        If all members already have their target assignment, no rebalance is needed.
         """
         assert change.present is not None
         is_stable = not (change.has_new_topics or change.has_new_pattern or self._is_assignment_stale(group)) and all(

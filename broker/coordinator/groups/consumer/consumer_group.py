@@ -1,8 +1,8 @@
 """A consumer group (KIP-848): the state that is stored in the log, and the validation of its offset requests.
 
-Only `put` and `remove` change the members, during replay. Derived state is kept alongside: the owner of each partition,
-and member counts per topic, pattern, assignor and classic protocol. A partition is not assigned while another member
-still owns it. Counterpart: ConsumerGroup.
+The members change only when records are replayed, through `put` and `remove`. These methods also track the owner of
+each partition, and how many members use each topic, pattern, assignor and classic protocol. A partition is not assigned
+while another member still owns it. Counterpart: ConsumerGroup.
 """
 
 from __future__ import annotations
@@ -154,8 +154,9 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         return topic in self.subscribers or not self.pattern_subscribers.keys() <= self.patterns.keys()
 
     def topics_of(self, member: ConsumerMember) -> frozenset[str]:
-        """Returns the names of the topics that a member subscribes to. The member's regular expression adds topics only
-        after the coordinator has searched for its matches.
+        """Returns the names of the topics that a member subscribes to.
+
+        Topics that match the member's regular expression are included only after the coordinator has searched for them.
         """
         if not member.pattern:
             return member.topics
@@ -215,9 +216,9 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
     def described(self) -> DescribeGroupsResponse.DescribedGroup | None:
         """Returns the group's entry for DescribeGroups, or None if ConsumerGroupDescribe must be used instead.
 
-        Kafka always requires ConsumerGroupDescribe. But that API is unavailable while the consumer protocol is
-        disabled, and tools could then not show the group at all. So this method returns an entry while that protocol is
-        disabled.
+        Kafka describes a consumer group only through ConsumerGroupDescribe. While the consumer protocol is disabled,
+        that API is unavailable, so tools could not show the group at all. This method returns an entry only in that
+        situation.
         """
         if self._settings.serves_consumer_protocol():
             return None

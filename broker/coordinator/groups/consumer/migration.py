@@ -32,9 +32,9 @@ from protocol.messages.consumer_protocol import ConsumerProtocolAssignment, Cons
 from protocol.versioned import decode_versioned, encode_versioned
 
 BUILT_IN_ASSIGNORS: Final = frozenset({"range", "roundrobin", "sticky", "cooperative-sticky"})
-"""The client-side assignors with which a classic group can be upgraded to a consumer group.
+"""The client-side assignors that never prevent the upgrade of a classic group to a consumer group.
 
-An upgrade drops the user data of assignments, and these assignors do not need that data.
+An upgrade drops the user data in the members' assignments. These assignors work without that data.
 """
 OUTDATED_HASH: Final = 0
 """A metadata hash that matches no real topics, which forces a new group epoch and a new assignment."""

@@ -1,9 +1,9 @@
-"""Finds the topics that match the regular expressions in members' subscriptions. Each step checks a few topic names.
+"""Finds the topics that match the regular expressions in members' subscriptions.
 
-All expressions of a group are resolved together, so that its members rebalance only once. A search runs for a new
-expression, after topics are created, and periodically. A member's request starts the search, and topics that this
-member may not describe are left out. Counterparts: TopicRegexResolver, maybeUpdateRegularExpressions of
-GroupMetadataManager.
+A search runs in the background, a few topic names at a time. It covers all expressions of a group, so that its members
+rebalance only once. It is repeated when there is a new expression, after topics are created, and periodically. A
+member's request starts the search, and topics that this member may not describe are left out. Counterparts:
+TopicRegexResolver, maybeUpdateRegularExpressions of GroupMetadataManager.
 """
 
 from __future__ import annotations

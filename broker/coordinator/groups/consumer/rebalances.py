@@ -164,10 +164,9 @@ def target_assignment(
 
     `updated` is that member's new state, which is used instead of its stored state.
 
-    When the partitions do not divide evenly, the `uniform` assignor gives the leftover ones to the members at the end
-    of its input. This function passes the members newest first, so the oldest members get them. That helps in a rolling
-    restart: the oldest members leave next, which frees their partitions without a revocation. Kafka passes the members
-    in hash table order.
+    When the partitions do not divide evenly, the `uniform` assignor gives the extra ones to the last members in its
+    input. This function puts the oldest members last. In a rolling restart they are the next to leave, so their extra
+    partitions become free without a revocation. Kafka passes the members in hash table order.
     """
     members = dict(group.members)
     previous_id = None if updated.instance_id is None else group.static_members.get(updated.instance_id)

@@ -40,9 +40,11 @@ def reconcile(
 ) -> ConsumerMember:
     """Moves a member one step towards its target assignment. Returns the member, unchanged if it has to wait.
 
-    `subscribed` returns the ids of the member's subscribed topics. Partitions of other topics are never assigned, even
-    if an outdated target assignment has them. `owners` maps each partition to its current owner. `withheld` partitions
-    are not assigned yet, as if another member still owned them.
+    - `subscribed` returns the ids of the topics that the member subscribes to. The member gets no partitions of other
+      topics, even if an outdated target assignment has them.
+    - `owners` maps each partition to its current owner.
+    - `withheld` has partitions that the member must not get yet. They are treated as if another member still owned
+      them.
     """
     match member.state:
         case MemberState.STABLE if member.epoch == target.epoch:

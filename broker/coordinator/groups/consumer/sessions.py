@@ -1,8 +1,9 @@
 """Tracks the sessions of consumer group members, and downgrades a group to a classic one if only classic members
 remain.
 
-A classic member has its own session timeout. It has no deadline for revoking partitions. Instead it has one deadline
-for sending JoinGroup after it is told to rejoin, and another for the SyncGroup that follows.
+A classic member differs from the other members in two ways. It chooses its own session timeout. And instead of a
+deadline for revoking partitions, it has two others: one for sending JoinGroup after it is told to rejoin, and one for
+the SyncGroup that follows.
 """
 
 from __future__ import annotations

@@ -69,8 +69,9 @@ class CommittingGroup(GroupWithEpochs[E, T]):
         That is the commit time, or the time when the group became empty, whichever is later. Classic groups use the
         same rule.
 
-        Kafka counts only from the commit time. In an idle topic, the last commit can be older than the retention
-        period. In Kafka, that offset can expire as soon as the application stops, however briefly.
+        Kafka counts only from the commit time. If a topic gets no new records, the last commit can be older than the
+        retention period. Kafka can then delete the offset as soon as the group becomes empty, even during a short
+        restart.
         """
         return max(commit_timestamp_ms, self.recorded_ms) if self.is_empty else commit_timestamp_ms
 
@@ -96,8 +97,8 @@ class CommittingGroup(GroupWithEpochs[E, T]):
     def _check_epoch_of_commit(self, member: E, epoch: int, partitions: Iterable[TopicPartition]) -> None:
         """Raises ApiError if a commit's member epoch is stale.
 
-        The member may not have received its new epoch yet. So an older epoch is accepted if the member has owned all
-        the committed partitions since that epoch.
+        The member may not have received its new epoch yet. So an older epoch is accepted if the member has owned every
+        partition in the commit from that epoch until now.
         """
         if epoch == member.epoch:
             return

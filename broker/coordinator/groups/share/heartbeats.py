@@ -36,7 +36,8 @@ SHORT_INTERVAL_MS: Final = 500
 
 Kafka uses the normal interval, so its members sit idle for longer.
 
-The value cannot be lower. One of Kafka's tests expects that a member has no share session right after its first poll.
+Do not lower this value. One of Kafka's tests expects that a member has no share session right after its first poll.
+With a shorter interval, the member could get its partitions and open a session before that check.
 """
 SHORT_INTERVALS_FOR_MS: Final = 3000
 """How long members get the short heartbeat interval while the share coordinator initializes their partitions."""

@@ -137,8 +137,9 @@ class ShareRequests:
     async def read_batches(self, summaries: Results) -> Results:
         """Reads the full share state of each partition in `summaries`.
 
-        A read request must have a leader epoch, so this method sends the epoch from the summary. If it sent a newer
-        epoch, the share coordinator would store that epoch and fence the partition's leader.
+        A read request must have a leader epoch. This method sends the epoch from the partition's summary, which is the
+        one that the share coordinator already has. If the request had a newer epoch, the share coordinator would store
+        it, and then reject the partition's leader as outdated.
         """
         return await self._call({key: Read(summary.leader_epoch) for key, summary in summaries.items()})
 

@@ -104,8 +104,9 @@ class ShareGroup(ModernGroup[ShareMember]):
         """Returns the group's tombstones. Raises ApiError if the group has members, or still has share state.
 
         The share state must be deleted first, or a new group with the same name would inherit it.
-        `ShareRequests.delete_group` normally does that before this method runs, but it cannot while the group's shard
-        is loading. This method then raises COORDINATOR_LOAD_IN_PROGRESS, and the client must retry.
+        `ShareRequests.delete_group` normally deletes the share state before this method runs. But that step is not
+        possible while the group's shard is loading. So if share state remains, this method raises
+        COORDINATOR_LOAD_IN_PROGRESS, and the client must retry.
         """
         self.check_empty()
         if self.tracked.topic_ids:

@@ -32,8 +32,9 @@ def lacks_state(tracked: StatePartitionMetadata, names: Iterable[str], image: To
 def begin_initializing(groups: ShareGroups, group_id: str) -> CoordinatorResult[Calls]:
     """Returns an Initialize call to the share coordinator for each partition of the group that may lack share state.
 
-    After the shard is loaded, the group's record of initialized partitions is not trusted. So every partition gets a
-    call, until the share state of all partitions has been verified once.
+    Normally these are the partitions that the group does not list as initialized. But the share coordinator may have
+    lost state. So after the shard is loaded, the listed partitions get a call too, until they have all been verified
+    once.
     """
     group, image = groups.group(group_id), groups.topics.image
     initialized = group.tracked.only(image.by_id).initialized

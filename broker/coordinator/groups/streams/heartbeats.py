@@ -262,8 +262,9 @@ def _may_have_missed(request: Request, step: _MemberUpdate, reported: Tasks | No
 
     Kafka sends an assignment only once, so a member that misses the response keeps its old tasks.
 
-    The response may have been missed even if the heartbeat lists exactly the assigned tasks. For example, the response
-    took away a task that the member is still starting, and therefore does not list yet.
+    It is not enough to compare the tasks in the heartbeat (`reported`) with the assigned ones. For example, a member is
+    still starting task A, and so does not report it yet. A response takes A away, but is lost. The reported tasks now
+    equal the assigned ones, although the member is going to run A.
     """
     _, before, member = step
     if reported is None or request.member_epoch > member.previous_epoch:

@@ -36,9 +36,10 @@ class StreamsMember(MemberWithEpoch, frozen=True, kw_only=True):
 
 
 class TaskOffsets(NamedTuple):
-    """A member's last reported task offsets and end offsets, by task. Each is a sum over the task's changelog topics.
+    """How far a member has restored the state of its tasks, as it last reported. This is kept only in memory.
 
-    They are kept only in memory.
+    `reached` has each task's current offset, and `ends` has its end offset. Both are sums over the task's changelog
+    topics.
     """
 
     reached: Mapping[Task, int] = {}

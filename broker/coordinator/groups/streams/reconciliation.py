@@ -102,8 +102,9 @@ def _taking(member: StreamsMember, target: TargetAssignment, others: OtherOwners
 def _with_awaited(granted: Tasks, has: Tasks, wanted: Tasks) -> Tasks:
     """Returns `granted`, extended with the standby and warm-up tasks that the member may keep for now.
 
-    A member keeps a standby or warm-up task while it waits for that task to become its active task. `has` is what the
-    member holds, and `wanted` is its target assignment.
+    `has` is what the member holds, and `wanted` is its target assignment. Suppose that the member holds a task as a
+    standby or warm-up task, and is to run it as an active task. The member keeps the task in its old role until
+    `granted` has it as an active task.
     """
     awaited = wanted.active - granted.active
     return Tasks(granted.active, granted.standby | (has.standby & awaited), granted.warmup | (has.warmup & awaited))

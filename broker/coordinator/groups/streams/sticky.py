@@ -1,9 +1,13 @@
 """The sticky assignor: it gives each member an equal share of the tasks, and prefers members that have a task's state.
 
-An active task goes to its current member, else to a member with a copy of its state, else to the process with the least
-load. Standby copies of stateful tasks are placed by the same rules, and no process gets a task twice. A member keeps
-tasks only up to its share. Tags and racks are ignored, as in Apache Kafka 4.4. The functions have no side effects.
-Counterpart: StickyTaskAssignor.
+An active task goes to the first of these:
+
+1. the member that runs it now, unless that member already has its share of the tasks
+2. a member with a copy of its state, on the same condition
+3. the least loaded process
+
+Standby copies of stateful tasks are placed by the same rules. No process gets two copies of one task. Tags and racks
+are ignored, as in Apache Kafka 4.4. The functions have no side effects. Counterpart: StickyTaskAssignor.
 """
 
 from __future__ import annotations
@@ -126,11 +130,11 @@ class _Plan:
         self._spread(sorted(left, reverse=True), share)
 
     def _best_state_holder(self, task: Task) -> _Thread | None:
-        """Returns the best member to take a task, among the members that have a copy of its state. Returns None if no
-        such member can take the task.
+        """Chooses a member for a task, among the members that have a copy of the task's state.
 
-        Normally the member with the best copy wins. Another member wins only if it has fewer tasks and its process is
-        less loaded too.
+        The member with the best copy (see `_state_holders`) wins, unless another one has both fewer tasks and a less
+        loaded process. A member is skipped if its process has already been given the task. Returns None if no member
+        remains.
         """
         best = None
         for each in self._state_holders.get(task, ()):
@@ -165,7 +169,8 @@ class _Plan:
     def _give(self, thread: _Thread, task: Task, share: _Quota) -> None:
         """Assigns a task to a member.
 
-        `share` selects the role: the task is active if `share` is `_active_share`, and otherwise it is a standby task.
+        `share` is the quota that the task counts against, and also selects the role. With `_active_share` the member
+        gets an active task, and with `_total_share` a standby task.
         """
         thread.process.tasks.add(task)
         thread.count += 1

@@ -86,9 +86,8 @@ class _Balancer:
         self._assignment = assignment
         self._sizes = {member_id: sum(map(len, mine.values())) for member_id, mine in assignment.items()}
         self._even: set[int] = set()
-        """The `id()` of each list of a topic's subscribers whose partition counts differ by at most one. The set is
-        cleared whenever a partition moves.
-        """
+        """The subscriber lists that `even_out` has found to be balanced, each stored as its `id()`. A list is balanced
+        if its members' partition counts differ by at most one. The set is cleared whenever a partition moves."""
 
     def hand_out(self, topic: Uuid, partitions: Sequence[int], subscribers: Sequence[str]) -> None:
         receivers = self._receivers(self._fewest_first(subscribers)[: len(partitions)])
