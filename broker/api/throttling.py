@@ -4,8 +4,9 @@ The response is sent immediately, and the connection starts no further request u
 throttle time is the longest of three delays: one from the byte rate quota, one from the request quota, and one that the
 controller sets for a forwarded request. Requests between nodes are exempt.
 
-A request's time is its work on the event loop until the response is ready, so 100 % is one fully busy loop. Waiting and
-sending do not count. Decoding counts, unless the request is larger than `LONG_REQUEST_BYTES` and has no records.
+The request quota limits the time that the event loop spends on a client's requests, so 100 % is one fully busy loop. A
+request is timed until its response is ready. Waiting and sending do not count. Decoding counts, except for a request
+without records that is larger than `LONG_REQUEST_BYTES`.
 
 `Dispatcher` uses this module only while quotas are set. Counterpart: RequestHandlerHelper, and the throttling of
 Produce and Fetch in KafkaApis.
@@ -139,7 +140,7 @@ class Charges(msgspec.Struct, eq=False):
     def _longest_throttle_ms(self, *pauses: tuple[Quota, int]) -> int:
         """Returns the longest throttle time among `pauses`, which are (quota, time in ms) pairs.
 
-        The time is also recorded for the quota that caused it.
+        Only the quota with the longest time records that the client was throttled.
         """
         quota, throttle_ms = max(pauses, key=lambda pause: pause[1])
         if throttle_ms:

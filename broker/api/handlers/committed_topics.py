@@ -32,8 +32,8 @@ def split_committable(
 ) -> tuple[list[Topic], list[tuple[Topic, ErrorCode]]]:
     """Splits the topics of an offset commit into accepted and rejected ones.
 
-    Returns the accepted topics, with both name and id filled in, and the rejected topics, each with its error code.
-    This modifies `topics`, because copying the topics is slow.
+    Returns the accepted topics, with both name and id filled in, and the rejected topics, each with its error code. The
+    name and id are filled in on the objects in `topics`, because copying those objects would be slow.
     """
     image = context.node.metadata.image.topics
     hidden: Container[str] = ()

@@ -1,9 +1,11 @@
 """DeleteRecords (API key 21), versions 0-2: advances the log start offsets of partitions (KIP-107).
 
-Offset -1 means the high watermark. The response is sent when the new start offset is on disk here and every other live
-replica has it, or with REQUEST_TIMED_OUT. The next retention run deletes the segments below the new start offset.
-Internal and compact-only topics are rejected. Counterpart: ReplicaManager.deleteRecords,
-Partition.deleteRecordsOnLeader, DelayedDeleteRecords; Kafka checkpoints the offset within a minute.
+Offset -1 means the high watermark. The response is sent when the new start offset is on this broker's disk, and every
+other live replica has it too. If that takes too long, the partition gets REQUEST_TIMED_OUT. The next retention run
+deletes the segments below the new start offset. Internal and compact-only topics are rejected.
+
+Counterpart: ReplicaManager.deleteRecords, Partition.deleteRecordsOnLeader, DelayedDeleteRecords. Kafka may respond up
+to a minute before it writes the new start offset to its checkpoint file.
 """
 
 from __future__ import annotations
@@ -163,7 +165,8 @@ def _finish(
 def _audit(made: list[_Deletion], context: RequestContext) -> None:
     """Writes the deletions to the audit log, without waiting for the followers.
 
-    The records are already deleted, even if the wait for the followers later times out.
+    The entry is needed even if the request later times out while waiting for the followers, because the leader has
+    already deleted the records.
     """
     by_topic: dict[str, dict[int, int]] = {}
     for each in made:

@@ -17,11 +17,12 @@ from protocol.extensions.refusals import RefusalKey, RefusalKind
 
 
 def assess_denied_lookup(context: RequestContext, resource: ResourceType, names: Iterable[str]) -> None:
-    """Marks a denied Metadata or FindCoordinator lookup as harmless, if the same connection produces or fetches
+    """Marks a denied Metadata or FindCoordinator request as harmless, if the same connection produces or fetches
     records.
 
-    The authorizer has already recorded a denial for each of `names`. If there are very many names, the authorizer has
-    recorded only the first names in sorted order, so only those denials are marked.
+    The authorizer has already put the denials for `names` into the node's table of refused requests, and this function
+    marks those entries. Of a long list, the authorizer records only the first names in sorted order, so only those are
+    marked.
     """
     if not context.connection.uses_records:
         context.connection.watch_for_records()

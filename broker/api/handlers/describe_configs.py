@@ -69,8 +69,8 @@ async def _handle_slowly(request: DescribeConfigsRequest, context: AnyContext) -
 async def _handle_tiered_partitions(request: DescribeConfigsRequest, context: AnyContext) -> EncodedResponse:
     """Returns the tiered storage status of this broker's partitions, as a DescribeConfigs response.
 
-    The response has one result for each batch of partitions. It has no statuses if the request is denied, or if the
-    requested resource is not this broker.
+    The response has several results, each with the statuses of some of the partitions. It has no statuses if the
+    request is denied, or if the requested resource is not this broker.
     """
     [resource], tier = request.resources, _remote_tier(context)
     assert tier is not None and isinstance(context.node, NodeServices)
@@ -151,8 +151,8 @@ def _is_allowed_alone(resource: Resource, status: Status[Any] | None, context: A
 
     A node status is a private DescribeConfigs key that reports the node's state.
 
-    Some statuses require only Describe on the cluster. That permission is enough if the status is the only key in the
-    request.
+    The result is True if the request asks for only this status, the status needs only Describe on the cluster, and the
+    sender has that permission.
     """
     if status is None or status.access is not Access.DESCRIBE or not _is_one_broker(resource):
         return False

@@ -2,9 +2,11 @@
 
 It handles two kinds of request: a consumer's fetch without a session (`fetch_without_session.py`), and an incremental
 fetch in the session of a consumer or an in-sync follower. This broker must lead the partitions, and the read must not
-have to wait for the disk. `read_fetch` parses the request and `write_fetched` encodes the response. The fast path
-reports no errors, but hands over to the general path in `fetch.py`. Normally the general path then handles the whole
-request. If the fetch session has already been updated, the general path only reads the partitions.
+have to wait for the disk. `read_fetch` parses the request and `write_fetched` encodes the response.
+
+If a fetch needs an error response, the fast path passes it to the general path in `fetch.py`. The general path normally
+handles the whole request. But if the fast path has already updated the fetch session, the general path only reads the
+partitions.
 """
 
 from __future__ import annotations
@@ -56,9 +58,11 @@ if the fetch may still wait for data, and False if it has already waited.
 def try_fetch(handle: Handle, read: Read, frame: Frame, context: RequestContext) -> Result:
     """Serves a Fetch request on the fast path, or returns None if the request needs the general path.
 
-    Sometimes the need for the general path shows only when it is too late to return None, for example after the fetch
-    has waited for data. The fetch then continues through one of two callbacks. `handle` runs the whole request on the
-    general path. `read` only reads the partitions there, and is used if the fetch session has already been updated.
+    A fetch may turn out to need the general path when it is too late to return None, for example after it has waited
+    for data. It then continues through one of two callbacks:
+
+    - `handle` runs the whole request on the general path.
+    - `read` only reads the partitions on the general path. It is used if the fetch session has already been updated.
     """
     request = _native.read_fetch(frame)
     if request is None:
@@ -117,9 +121,10 @@ def try_fetch(handle: Handle, read: Read, frame: Frame, context: RequestContext)
 
 
 def _is_authorized(authorizer: Authorizer, session: FetchSession, params: FetchParams, context: RequestContext) -> bool:
-    """Whether the authorizer has already granted, and cached, every permission that this fetch needs.
+    """Whether the authorizer's cache of earlier decisions allows everything that this fetch needs.
 
-    If so, this also tells the authorizer that the permissions were used.
+    If so, the checks are added to the authorizer's count of allowed operations. False does not mean that the fetch is
+    denied, but that the general path must check the ACLs.
     """
     if params.replica_id >= 0:
         operation, resource, names = Operation.CLUSTER_ACTION, ResourceType.CLUSTER, {CLUSTER_NAME}

@@ -92,8 +92,9 @@ def _read_older(
 ) -> tuple[File, int, int, Buffer | None] | None:
     """Reads batches from an older part of the log, so that a lagging consumer can stay on the fast path.
 
-    The result has the same format as that of `Log.read_recent`. The result is None if the read needs the general path,
-    for example because it would wait for the disk.
+    Returns (file, position, size, bytes) of the batches, like `Log.read_recent`. The bytes are None if the size exceeds
+    `COPIED_BYTES_MAX`. The whole result is None if the read needs the general path, for example because it would wait
+    for the disk.
     """
     try:
         found = log.read(offset, max_bytes, max_offset=end_offset, min_one_batch=False, wait=False)

@@ -14,8 +14,8 @@ from protocol.errors import ErrorCode
 def limit_to_link(max_bytes: int, min_bytes: int, context: RequestContext) -> int:
     """Returns `max_bytes`, lowered to the response size that the consumer's network link can carry.
 
-    Only connections from distant consumers have such a limit. The limit is never less than twice `min_bytes`: a
-    response holds only whole batches, so it needs extra room to reach `min_bytes`.
+    Only the connections of distant consumers have such a limit. It is never less than twice `min_bytes`. A response
+    holds only whole batches, so with a tighter limit it might not reach `min_bytes`.
     """
     connection = context.connection
     if connection.is_near or not context.node.config.barnabas_fetch_link_sizing_enable:

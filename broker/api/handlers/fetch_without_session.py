@@ -31,9 +31,8 @@ if TYPE_CHECKING:
 
 
 IDLE_FROM: Final = 8
-"""The minimum number of partitions in a fetch for which the responses of idle partitions (those without new records)
-are cached. For a smaller fetch, it is cheaper to read every partition each time.
-"""
+"""A fetch with at least this many partitions caches the responses for its idle partitions, which have no new records.
+For a smaller fetch, it is cheaper to read every partition each time."""
 PARTITIONS_MAX: Final = 10_000
 """The maximum number of partitions in a request on this fast path. A larger request would block the event loop, so the
 general path reads it in slices.
@@ -51,9 +50,8 @@ class _ReadResult(msgspec.Struct, gc=False):
     """The results for all partitions, in the order of the request."""
     active: list[Asked]
     found: dict[Replica, Fetched]
-    """The read result of each partition in the field `active`, by replica and in the same order. Partitions that are in
-    the cache of idle partitions are left out.
-    """
+    """The read result of each partition in `active`, in the same order. A partition that is in the cache of idle
+    partitions is in neither field."""
     size: int
 
 
@@ -170,8 +168,8 @@ def _respond(idle: IdleResponses | None, result: _ReadResult, params: FetchParam
 def _available_bytes(params: FetchParams, replica: Replica, requested: Asked) -> int:
     """Returns how many bytes a waiting fetch could now read from a partition.
 
-    If the partition has new records, this function returns `min_bytes` instead of their size in two cases. Either case
-    ends the wait:
+    The caller only needs to know whether the fetch has reached `min_bytes` and can stop waiting. If the partition has
+    new records, this function ends the wait in two cases, by returning `min_bytes` instead of their size:
 
     - `min_bytes` is at most 1, so any new record is enough.
     - The size cannot be measured.

@@ -2,10 +2,11 @@
 
 This broker requests cumulative counters, which Prometheus expects; Apache Kafka requests deltas.
 
-The response normally assigns a client instance id, and librdkafka then shows its user a message. Users of Apache Kafka
-rarely see the message, because Kafka assigns ids only if it has a metrics plug-in. Here nearly every node accepts
-metrics, so nearly every user would see it. Therefore librdkafka gets no id until a metrics subscription matches the
-client. A client without an id still repeats the request after each interval, and so learns of a later subscription.
+The response normally assigns a client instance id. librdkafka logs a message when it gets one. Users of Apache Kafka
+rarely see that message, because Kafka assigns ids only if it has a metrics plug-in. Here nearly every node accepts
+metrics, so nearly every user would see it. To avoid that, librdkafka gets an id only when a subscription asks for its
+metrics. A client without an id still repeats the request periodically, so it learns of subscriptions that are created
+later.
 
 Counterpart: ClientMetricsManager.processGetTelemetrySubscriptionRequest.
 """

@@ -1,8 +1,8 @@
 """InitProducerId (API key 22), versions 0-5: a producer id and epoch for an idempotent or transactional producer.
 
 Without a transactional id, every request gets a new id at epoch 0, and Write permission on any topic is enough. With a
-transactional id, the coordinator assigns the epoch, starting at 0. Each bump of the epoch fences the previous producer,
-after that producer's open transaction is aborted.
+transactional id, the coordinator assigns the epoch, starting at 0. When another producer starts with the same
+transactional id, the coordinator aborts any open transaction and bumps the epoch, which fences the previous producer.
 
 Counterpart: KafkaApis.handleInitProducerIdRequest (KIP-98, KIP-360).
 """

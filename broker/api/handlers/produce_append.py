@@ -161,8 +161,9 @@ class PartitionAppend:
     def fail(self, error: Exception) -> None:
         """Sets the partition's error code after an append has raised an exception.
 
-        An exception other than ApiError has already been logged. It means that the disk is full, the disk has failed,
-        or the log's state is uncertain. In the last two cases the log is already offline.
+        An ApiError has its own error code. Any other exception is a storage problem, and has already been logged.
+        Either the disk is full, or the log has been taken offline because the disk failed or the log's state is
+        uncertain.
         """
         if isinstance(error, ApiError):
             self.refuse(error)

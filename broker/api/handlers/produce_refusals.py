@@ -1,6 +1,6 @@
 """Records oversized and invalid batches in the node's table of refused requests, which is used for diagnostics.
 
-An oversized batch is not recorded if its producer can split it and try again.
+An oversized batch is not recorded if the producer's client library will split the batch and send it again.
 """
 
 from __future__ import annotations
