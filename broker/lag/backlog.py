@@ -1,15 +1,16 @@
 """Decides whether the records of one group in one topic have waited too long. A pure state machine.
 
-A group's backlog is reported if the group is *watched*: it has its own lag limit, or it has consumed steadily for some
-time. This leaves out batch jobs and tests, which never consume steadily. A watched group need not have members, because
-a crashed consumer leaves none.
+The *lag limit* is how long an unread record may wait. A group that exceeds it is reported if the group is *watched*: it
+has its own lag limit, or it has consumed steadily for some time. This leaves out batch jobs and tests, which never
+consume steadily. A watched group need not have members, because a crashed consumer leaves none.
 
-A stalled partition stays stalled until one of these things happens:
+A partition is *stalled* if unread records have waited for the lag limit, and the committed offset has not moved in that
+time. It stays stalled until one of these things happens:
 
 - Its committed offset moves.
 - No unread record is left.
-- The member that reads the partition brings its total backlog, over all its partitions, to a new low. The member is
-  then busy catching up elsewhere, and is not reported as too slow either (member_backlog.py).
+- The member that reads it turns out to be catching up in its other partitions (member_backlog.py). That member is not
+  reported as too slow either.
 """
 
 from __future__ import annotations
@@ -57,8 +58,8 @@ class BacklogTracker:
         """Records whether only some of the group's members subscribe to the topic (`has_own_members`).
 
         During a rolling deployment this can be true by accident. If the new version of an application drops the topic,
-        only the old members subscribe to it for a short time. So a new value is stored only after it has lasted a
-        while.
+        only the old members subscribe to it for a short time. So a changed value is stored only after it has stayed the
+        same for `STEADY_AFTER_LIMITS` times the lag limit.
         """
         is_change = has_own_members != self.state.has_own_members
         self._subscriptions_changed_s = min(self._subscriptions_changed_s, now_s) if is_change else math.inf
@@ -95,8 +96,9 @@ class BacklogTracker:
     def _count_activity(self, positions: Collection[Position], thresholds: Thresholds, now_s: float) -> bool:
         """Returns whether the group has consumed for long enough to count as a continuously running consumer.
 
-        Each call adds to the group's consuming time, and a long pause resets that time to 0. Time spent working off a
-        backlog is not added, because batch jobs do that too.
+        Each call adds the time since the group was last seen consuming to a total, if the group is consuming now. A
+        pause longer than the lag limit resets the total to 0. Time spent catching up on old records is not added,
+        because a batch job does that too.
         """
         if any(each.has_members or each.commit_s > self._active_s for each in positions):
             pause_s = now_s - self._active_s

@@ -1,10 +1,10 @@
 """Counts the records of one partition that were deleted before a monitored group had read them. Does no I/O.
 
 A committed offset below the log start offset does not prove a loss, because a consumer may have fetched the records and
-not committed them yet. So deleted offsets count as lost only once the group's next commit is overdue, or if a commit
-jumps over them. Compaction is not counted, because it does not move the log start offset.
+not committed them yet. So deleted offsets count as lost only if the group then fails to commit for too long, or if its
+next commit shows that it skipped them. Compaction is not counted, because it does not move the log start offset.
 
-A loss is marked as uncertain in two cases:
+Even then, the loss is marked as uncertain in two cases:
 
 - A member may have fetched the records before they were deleted.
 - The group has no members, so it is unknown whether a consumer ran between two commits. The records are counted as if
@@ -20,16 +20,16 @@ import msgspec
 MARKERS_MAX: Final = 10
 """The maximum number of unread offsets that may be deleted without being reported as lost.
 
-Transaction markers have offsets too, but consumers never receive them. So this many deleted offsets are assumed to be
-markers, unless a real record is known to be among them.
+Transaction markers have offsets too, but consumers never receive them, so deleting a marker loses nothing. Up to this
+many deleted offsets are assumed to be markers, unless a real record is known to be among them.
 """
 JUMP_STEPS: Final = 2
 """The factor that decides whether a commit has skipped deleted records.
 
 When a commit moves past deleted offsets, the consumer has either processed the records before their deletion, or
-skipped them. To tell which, the number of deleted offsets is compared with the advance of the previous commit. For
-example, the previous commit advanced by 100 offsets. With a factor of 2, a commit that passes more than 200 deleted
-offsets has skipped them.
+skipped them. To tell which, the number of deleted offsets is compared with how much the consumer usually processes
+between commits. For example, its previous commit advanced by 100 offsets. With a factor of 2, the consumer is assumed
+to have skipped the deleted offsets if there are more than 200.
 """
 
 
@@ -56,7 +56,7 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
     is_confirmed: bool = False
     """Whether the previous sample also found deleted offsets that the group had not committed. A loss is reported only
     after two such samples. One sample is not enough, because Kafka Streams deletes records right after committing them.
-    """
+    A sample may see that deletion before it sees the commit."""
     pending_to: int = 0
     settled_to: int = 0
     """The offset below which deleted records are no longer counted as lost. Those deletions were already reported, or
@@ -109,7 +109,7 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
         self._settle(self.pending_to)
 
     def take(self, *, is_commit_overdue: bool, had_members: bool) -> Loss:
-        """Returns the number of offsets whose records were deleted before the group read them, counted since the last
+        """Returns how many offsets were deleted before the group read them. Each lost offset is counted by only one
         call.
 
         The result's `is_certain` is False if a consumer may have fetched the records before their deletion.

@@ -1,8 +1,9 @@
-"""Detects that the committed offsets of a stalled group have expired. Without this check, the group's lag would
-disappear, and the stall would look resolved.
+"""Detects that the committed offsets of a stalled group have expired.
 
-Expiry and deletion write the same tombstone, so they are told apart by time. An offset that disappears before its
-expiry time was deleted. An offset that disappears later has expired.
+When an offset expires, the group's lag in that partition disappears. Without this check, the stall would look resolved.
+
+The coordinator writes the same tombstone whether an offset expires or somebody deletes it. So this module uses the
+time: an offset that disappears before its expiry time was deleted, and one that disappears later has expired.
 """
 
 from __future__ import annotations

@@ -123,8 +123,9 @@ def find_expected(
 ) -> Iterator[tuple[TopicKey, dict[int, int]]]:
     """Yields the partitions in which a group is expected to commit, as (topic, {partition: NO_COMMIT}).
 
-    The result has all partitions of the subscribed topics. It also has the partitions in `earlier`, in which a previous
-    sample expected commits. Those are included because a group forgets its subscriptions when its members crash.
+    These are all partitions of the subscribed topics, and those in `earlier`, where a previous sample expected commits.
+    `earlier` is needed because a group has no subscriptions after its members have crashed, but is still expected to
+    read its topics.
     """
     topics = image.topics.by_name
     for name in sorted(_read_subscriptions(shard, group_id)):
@@ -151,8 +152,9 @@ async def read_queue(
 ) -> TopicOffsets | None:
     """Returns a share group's progress in each partition as one offset, comparable to a committed offset.
 
-    Each offset is the group's start offset plus the number of later records that need no further delivery. Returns None
-    if the share state cannot be read.
+    A share group completes records out of order. So the offset is the group's start offset, plus the number of later
+    records that need no further delivery. For example, start offset 100 and 5 acknowledged records after it give 105.
+    Returns None if the share state cannot be read.
     """
     if (group := shard.share.groups.get(group_id)) is None:
         return {}

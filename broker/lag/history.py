@@ -14,10 +14,11 @@ NO_WAIT: Final = Age(0.0)
 
 
 class EndOffsetHistory:
-    """The times at which a partition's end offsets were first seen. These times tell how long a record has been waiting
-    to be read.
+    """Remembers when a partition's end offset was first seen at each value, to tell how long a record has waited.
 
-    Samples are thinned out to save memory. That can make a measured wait too short, but never too long.
+    For example, samples found end offset 100 at 10:00 and 150 at 10:01. Record 120 then counts as waiting since 10:01.
+
+    Some older samples are dropped to save memory. That can make a measured wait too short, but never too long.
     """
 
     __slots__ = ("_ends", "_known_from", "_times", "failures", "start", "unstable")
@@ -33,9 +34,9 @@ class EndOffsetHistory:
         self.failures = 0
         """The number of consecutive failed attempts to read the partition's end offset."""
         self.unstable: EndOffsetHistory | None = None
-        """A second history, which tracks the high watermark instead of the last stable offset. It is None unless an
-        open transaction keeps the two apart.
-        """
+        """A second `EndOffsetHistory`, which tracks the high watermark while the main one tracks the last stable
+        offset. It exists only while an open transaction keeps the last stable offset below the high watermark, and is
+        None otherwise."""
 
     def __len__(self) -> int:
         return len(self._ends)
@@ -77,8 +78,8 @@ class EndOffsetHistory:
     def add_high_watermark(self, offset: int, now_s: float) -> None:
         """Records the partition's current high watermark, `offset`, if it is above the last stable offset.
 
-        The order matters: read the high watermark, then read the last stable offset and pass it to `add`, then call
-        this method.
+        Read the high watermark before the last stable offset. Otherwise an append between the two reads would look like
+        an open transaction. Pass the last stable offset to `add` before calling this method.
         """
         if offset <= self._ends[-1]:
             self.unstable = None
@@ -99,9 +100,10 @@ class EndOffsetHistory:
             self._known_from = self._ends[0]
 
     def _downsample(self, now_s: float) -> None:
-        """Drops samples to save memory. The older the samples, the further apart the remaining ones may be.
+        """Drops some samples to save memory, leaving larger gaps between old samples than between recent ones.
 
-        When a record's waiting time is measured, the error thus stays a small fraction of that time.
+        A gap makes a measured wait less exact. But old samples are used only for long waits, so the error stays a small
+        fraction of the wait.
         """
         times = self._times
 

@@ -20,9 +20,9 @@ def sum_positions(positions: Collection[Position], partitions: int, now_s: float
 
     `partitions` is the number of partitions in the group's topics. The total lag is only a lower bound in two cases:
 
-    - A partition has no commit. Only the records that arrived after the lag monitor first saw the group are counted
-      there.
-    - `positions` has fewer entries than `partitions`, and the total is above 0. This happens, for example, if a group
+    - The group has no committed offset in a partition. That partition's lag counts only the records that arrived after
+      the lag monitor first saw the group.
+    - The total is above 0, and some partitions are missing from `positions`. This happens, for example, if a group
       without members has committed in only some partitions.
 
     The waiting time ignores topics that the members no longer read.

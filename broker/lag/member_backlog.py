@@ -1,10 +1,11 @@
-"""Decides whether one member of a group is reducing its total backlog. Does no I/O.
+"""Decides whether one member of a group is catching up. Does no I/O.
 
-A client library passes fetched records to its application one partition at a time. So while a member works through a
-backlog at full speed, one of its partitions can wait for longer than the lag limit, and look stalled. This module
-recognizes that case by the member's total backlog over all its partitions.
+A client library passes fetched records to its application one partition at a time. So while a member catches up at full
+speed, the records in one of its partitions can wait for longer than the lag limit, and that partition looks stalled.
+This module recognizes the case by the member's *total lag*, the sum of the lags in all its partitions. The member is
+making progress whenever that total reaches a new low.
 
-These things reduce the total backlog, but do not count as progress:
+These things reduce the total lag, but do not count as progress:
 
 - A commit of records that had waited less than half the lag limit. Otherwise a healthy partition could hide a stuck
   one.
@@ -25,21 +26,21 @@ from broker.lag.position import Position
 def has_old_records(position: Position, limit_s: float) -> bool:
     """Whether a partition's oldest unread record has waited at least half the lag limit.
 
-    Only commits of such old records count as a member's progress. Otherwise the member's busy partitions would hide a
-    stuck partition.
+    A commit counts as a member's progress only in such a partition. Otherwise a member could seem to be catching up
+    while it reads only the new records of its healthy partitions, and is stuck in another.
     """
     return position.longest_wait_s >= limit_s / 2
 
 
 def track_commits(positions: Collection[Position]) -> bool:
-    """Returns whether a member has just committed, and now has a smaller total backlog than at its previous commit.
+    """Returns whether a member has just committed, and its total lag is now smaller than at its previous commit.
 
     `positions` are the member's partitions. Call this after each sample, because it also updates their `above_commit`.
 
-    `note_progress` needs this check in addition to its own, which looks for a new low of the total backlog. A new low
-    alone can mislead. Until some record has waited as long as the lag limit, the recorded low is reset to the current
-    backlog at every sample. A slow member that commits rarely would fall below that low with each commit, although its
-    backlog grows from one commit to the next.
+    `note_progress` compares the total lag with its lowest recorded value, which is not enough. Until a record has
+    waited as long as the lag limit, that value is reset to the current total at every sample. Now take a slow member
+    that commits rarely. Each commit takes its total below the recorded value, although the total grows from one commit
+    to the next.
     """
     total = sum(each.above_commit + each.growth for each in positions)
     has_moved = any(each.last_move for each in positions)
@@ -49,9 +50,8 @@ def track_commits(positions: Collection[Position]) -> bool:
 
 
 def note_progress(positions: Collection[Position], limit_s: float, now_s: float) -> None:
-    """Checks whether a member has just committed and reached its lowest total backlog so far. If so, marks all of the
-    member's partitions (`positions`) as making progress.
-    """
+    """Marks all of a member's partitions (`positions`) as making progress, if the member has just committed old records
+    and its total lag has reached a new low."""
     moved = [each for each in positions if each.last_move is not None]
     has_shrunk = track_commits(positions)
     if _begins_again(positions, moved, limit_s, now_s):
@@ -72,10 +72,10 @@ def note_progress(positions: Collection[Position], limit_s: float, now_s: float)
 
 
 def _works_off_backlog(position: Position, limit_s: float) -> bool:
-    """Whether the latest commit in a partition shows that the consumer is working through a backlog of old records.
+    """Whether the latest commit in a partition shows that the consumer is catching up on old records.
 
-    A consumer that keeps up but commits rarely also commits records that look old, because they count as unread until
-    the commit. This function returns False for such a consumer.
+    A record counts as unread until it is committed. So if a consumer keeps up but commits rarely, its records look old
+    too. This function returns False for such a consumer.
     """
     earlier_wait = position.last_move.earlier_wait if position.last_move else None
     is_age_known = earlier_wait is not None and not earlier_wait.is_lower_bound
@@ -84,10 +84,13 @@ def _works_off_backlog(position: Position, limit_s: float) -> bool:
 
 
 def _begins_again(positions: Collection[Position], moved: list[Position], limit_s: float, now_s: float) -> bool:
-    """Whether to forget a member's lowest total backlog, and measure progress from its current backlog instead.
+    """Whether to forget the lowest total lag that a member has had, and measure its progress from the current total.
 
-    This happens in two cases: no record has waited as long as the lag limit yet, or the member commits again after a
-    long pause or a bulk import.
+    This happens in two cases:
+
+    - No unread record has waited as long as the lag limit.
+    - The member has just committed old records, after not advancing any offset for as long as the lag limit. An outage
+      or a bulk import can cause such a pause.
     """
     if all(each.longest_wait_s < limit_s for each in positions):
         return True

@@ -96,8 +96,8 @@ class LagMonitor:
         self._lowest: TopicOffsets = {}
         """For each partition, the lowest committed offset among all groups.
 
-        Most samples skip the unused groups. Those samples update this mapping instead of rebuilding it, so that the
-        offsets of the skipped groups are not forgotten.
+        Most samples skip the unused groups, which have neither members nor recent commits. Such a sample only lowers
+        the offsets here, so that those of the skipped groups still count. A sample of all groups rebuilds the mapping.
         """
 
     def close(self) -> None:

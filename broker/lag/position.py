@@ -68,8 +68,8 @@ class Position(msgspec.Struct, eq=False, gc=False):
     members is counted.
     """
     last_stall_s: float = 0.0
-    """The length of the previous stall: the value of `stalled_s` just before the committed offset last moved. A high
-    value means that the group commits rarely."""
+    """How long the group was stalled (`stalled_s`) just before its committed offset last moved. A high value means that
+    the group commits rarely."""
     wait_after_move: Age | None = None
     trend_s: float = -math.inf
     lag_trend: LagTrend | None = None
@@ -91,15 +91,16 @@ class Position(msgspec.Struct, eq=False, gc=False):
     earlier_start: int = 0
     """The log start offset from two samples ago, which is used to detect that a commit has skipped deleted records.
 
-    That check needs a log start offset from before the commit. The one from the last sample is not safe: the group may
-    have committed after that sample read the committed offset, but before it read the log start offset.
+    That check needs a log start offset that was read before the commit. The previous sample's may be too new. A sample
+    reads the committed offset first and the log start offset later, and the group may have committed in between.
     """
     sampled_end: int | None = None
     sampled_wait_s: float = 0.0
     idle_inputs: tuple[object, ...] | None = None
-    """The values that the last sample read, such as the committed offset and the end offset. They are kept only if the
-    group had nothing left to read and there was nothing to report. If the next sample reads the same values, it does
-    not update this position.
+    """The values that the last sample read, such as the committed offset and the end offset. If the next sample reads
+    the same values, it skips this position.
+
+    This is None unless the group had nothing left to read and there was nothing to report.
     """
 
     # What the last sample has found, for `member_backlog.py`.
@@ -109,23 +110,27 @@ class Position(msgspec.Struct, eq=False, gc=False):
     committed offset. The deletion of records does not reduce this value.
     """
     longest_wait_s: float = 0.0
-    """How long the oldest unread record had waited at the last sample. If the group had just committed, this is the
-    longer of the waits before and after that commit."""
+    """How long the oldest unread record had waited at the last sample. If that sample found a new committed offset,
+    this is the longer of two waits: that sample's and the previous sample's."""
 
     # What that module concludes.
     above_low: int = 0
-    """This partition's lag now, minus its lag at the moment when its consumer had the lowest total backlog."""
+    """How much this partition's lag has grown since its consumer's total lag was at its lowest.
+
+    The total lag is the sum over all of the consumer's partitions. For example, this partition's lag was 10 when the
+    total was lowest, and is 25 now. The value is then 15. It is negative if the partition's lag has shrunk.
+    """
     above_commit: int = 0
     """This partition's lag now, minus its lag at its consumer's last commit."""
     shrunk_s: float = -math.inf
-    """When this partition's consumer last reduced its total backlog. A reduction counts only if the backlog is both at
-    a new low and smaller than at the consumer's previous commit."""
+    """When this partition's consumer last reduced its total lag, the sum over all its partitions. A reduction counts
+    only if the total is both at a new low and smaller than at the consumer's previous commit."""
     new_low_s: float = -math.inf
     is_member_catching_up: bool = False
-    """Whether this partition's consumer is busy working through a backlog in its other partitions.
+    """Whether this partition's consumer is busy catching up in its other partitions.
 
-    This is True if the consumer's total backlog recently reached a new low. "Recently" means after this partition's
-    committed offset last moved, and less than the lag limit ago.
+    This is True if the sum of the lags in all of the consumer's partitions has recently reached a new low. "Recently"
+    means less than the lag limit ago, and after this partition's committed offset last moved.
     """
 
     @property
@@ -266,7 +271,7 @@ class Position(msgspec.Struct, eq=False, gc=False):
         self.wait_after_move = self.history.measure_wait(self.next_offset, now_s)
 
     def take_lost(self, limit_s: float, *, is_reported: bool = False) -> Loss:
-        """Returns the number of offsets whose records were deleted before the group read them, counted since the last
+        """Returns how many offsets were deleted before the group read them. Each lost offset is counted by only one
         call.
 
         The result's `is_certain` is False if a consumer may have fetched the records before their deletion. Call this
@@ -279,7 +284,8 @@ class Position(msgspec.Struct, eq=False, gc=False):
     def needs_search(self, now_s: float, thresholds: Thresholds) -> bool:
         """Whether to search the log for the next record that a consumer would receive.
 
-        A search reads the log, so it is done only if its result could change what is reported.
+        The search shows whether the unread offsets hold real records, or only transaction markers and aborted records.
+        It has to read the log, so it is done only if its result could change what is reported.
         """
         end = self.history.end
         if end is None or self.next_offset >= end:

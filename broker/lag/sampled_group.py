@@ -117,7 +117,7 @@ class SampledGroup:
         return positions
 
     def sample_members(self, image: MetadataImage, now_s: float) -> Iterator[None]:
-        """Tracks each member's total backlog. Call this method after `sample`.
+        """Tracks each member's total lag. Call this method after `sample`.
 
         Partitions without a known member are treated as belonging to one consumer.
         """

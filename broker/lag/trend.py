@@ -1,7 +1,8 @@
 """Decides whether the lag of a group in one partition shrinks. Does no I/O.
 
 Records often come in bursts. The lag then falls between bursts even if the group is too slow, and rises with each burst
-even if the group is catching up. So the peaks of the lag are compared.
+even if the group is catching up. So this module compares the peaks of the lag. The group is falling behind for as long
+as the lag keeps reaching new peaks.
 """
 
 from __future__ import annotations
@@ -13,10 +14,10 @@ import msgspec
 from protocol.extensions.group_lag import Progress
 
 OVERDUE_FACTOR: Final = 1.5
-"""The factor that decides when a group's lag has stopped growing or shrinking. With a factor of 1.5:
+"""The factor that decides how long to wait for a new peak or a new low of a group's lag. With a factor of 1.5:
 
-- If the lag usually reaches a new peak every 60 s, it has stopped growing after 90 s without a new peak.
-- If the oldest unread record has waited 200 s, the lag has stopped shrinking after 300 s without a new low.
+- If the lag usually reaches a new peak every 60 s, it counts as no longer growing after 90 s without one.
+- If the oldest unread record has waited 200 s, the lag counts as no longer shrinking after 300 s without a new low.
 """
 
 

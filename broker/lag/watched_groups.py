@@ -1,8 +1,8 @@
 """Persists which groups consume steadily and which are stalled, across restarts and coordinator changes.
 
 Each broker keeps this state in a file, and each coordinator sends the state of its own groups to the other brokers. The
-state changes only when a group becomes steady, stalls, continues or is deleted. The state has at most one entry for
-each partition that a group reads.
+state changes only when a group starts to count as a steady consumer, stalls, resumes or is deleted. The state has at
+most one entry for each partition that a group reads.
 """
 
 from __future__ import annotations
@@ -37,9 +37,8 @@ class WatchedGroupStore:
         self._saved: WatchedShards = {}
         self._has_failed = False
         self._copies: dict[int, tuple[int, WatchedShards]] = {}
-        """The state of groups that this broker has sent to other brokers, and that they have confirmed. Maps a broker
-        id to (that broker's epoch, the state that it confirmed).
-        """
+        """What each other broker has confirmed receiving of the lag monitor's stored group state, so that the same
+        state is not sent again. Maps a broker id to (that broker's epoch, the confirmed state)."""
         self.is_loaded = False
 
     def find(self, shard: int) -> Mapping[str, WatchedGroup]:
@@ -57,11 +56,11 @@ class WatchedGroupStore:
             self._shards[shard] = groups
 
     def receive(self, shards: WatchedShards, own: Collection[int]) -> None:
-        """Stores the monitoring state of groups that another broker has sent.
+        """Stores the lag monitor's group state that another broker has sent, by `__consumer_offsets` partition (shard).
 
-        `own` lists the shards that this broker coordinates. In any other shard, the received state replaces the local
-        state. In this broker's own shards the local state is kept, and only missing groups are added. Another
-        coordinator may have recorded those groups while this broker was down.
+        `own` lists the shards that this broker coordinates. In those shards the local state wins, and only missing
+        groups are added. Another coordinator may have recorded those groups while this broker was down. In all other
+        shards, the received state replaces the local state.
         """
         for shard, groups in shards.items():
             self._replace(shard, groups | self._shards.get(shard, {}) if shard in own else groups)
