@@ -25,8 +25,8 @@ T = TypeVar("T")
 _PROGRAM: Final = (os.__file__, msgspec.__file__, __file__)
 """Sample paths in the standard library, in the dependencies and in Barnabas.
 
-Before the process switches to a directory's owner, it checks that the owner can read these paths, because more modules
-are imported later.
+A process that runs as root may switch to the user who owns a node's directories. Python imports more modules after that
+switch. So the process first checks that this user can read these paths.
 """
 
 
@@ -64,8 +64,8 @@ def run_as_owner(directories: Sequence[str], work: Callable[[], T]) -> T:
     """Runs `work` as the owner of `directories`, if this process is root. If the owner is denied access to a file, runs
     `work` again as root.
 
-    Use this instead of `act_as_owner` if the work also needs files that are not known in advance, such as a backup or
-    its keys. `work` must be safe to run twice.
+    Use this instead of `act_as_owner` if the work also opens files outside `directories` that are not known in advance,
+    such as a backup or its keys. `work` must be safe to run twice.
     """
     caller = os.geteuid()
     with act_as_owner(directories):

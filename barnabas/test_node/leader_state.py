@@ -1,7 +1,7 @@
 """Reads the state of leaders and coordinators for the test API.
 
-The state is read from the node's memory, because Kafka's protocol is not enough. The protocol does not show all of that
-state, and it silently omits the groups, offsets and transactions that ACLs hide.
+The state is read from the node's memory rather than with Kafka requests. Kafka's responses do not include all of that
+state, and they silently omit the groups, offsets and transactions that ACLs hide.
 """
 
 from __future__ import annotations

@@ -9,9 +9,9 @@ from protocol.extensions.refusals import Refusal
 
 
 def format_refusals(rows: list[Refusal]) -> list[str]:
-    """Returns a description and a remedy for each of the node's refusals, such as a rejected request.
+    """Returns a description and a remedy for each thing that the node has refused, such as a client's request.
 
-    Every refusal is reported, even if it happened only once.
+    Everything in `rows` is reported, even a refusal that happened only once.
     """
     found = describe_refusals(rows, command)
     return ["\n  ".join(map(escape, [each.text, *each.remedy.split("\n")])) for each in found]

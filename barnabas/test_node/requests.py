@@ -37,8 +37,8 @@ FETCH_VERSION: Final = 12
 PRODUCE_VERSION: Final = 12
 """The Produce version that the test API uses.
 
-It is the newest version that identifies topics by name, which is how tests refer to them. FETCH_VERSION is chosen
-likewise.
+Tests refer to topics by name, and this is the newest version that identifies topics by name rather than by id.
+FETCH_VERSION is chosen for the same reason.
 """
 _ELSEWHERE: Final = frozenset(
     {

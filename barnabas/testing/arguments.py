@@ -73,8 +73,10 @@ def setting_texts(config: Mapping[str, object] | None) -> dict[str, str]:
 
 
 def node_settings(config: Mapping[str, object] | None, apply: str | os.PathLike[str] | None) -> dict[str, str]:
-    """Returns a test node's settings as text, including the setting that names the cluster file `apply`. The file's
-    path is made absolute, because the node has a different working directory.
+    """Returns a test node's settings, with all values as text.
+
+    `apply` is the path of a cluster file for the node to apply, and becomes one of the settings. The path is made
+    absolute, because the node has a different working directory.
     """
     settings = setting_texts(config)
     file = apply or settings.get(_APPLY_FILE)

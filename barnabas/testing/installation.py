@@ -42,8 +42,8 @@ def defers_to_bundled_copy() -> bool:
 
     The testing package is shipped twice: as `barnabas.testing`, and as the separate distribution `pytest_barnabas`. If
     both are installed, a test could import `BrokerError` from one copy while pytest has loaded the fixtures of the
-    other. `except BrokerError` would then miss their errors. So this returns True in `pytest_barnabas` if
-    `barnabas.testing` is installed too.
+    other. `except BrokerError` would then not catch the errors that the fixtures raise. So this returns True in
+    `pytest_barnabas` if `barnabas.testing` is installed too.
     """
     package = None if _IS_BUNDLED else _package_folder("barnabas")
     if package is None or not (package / "testing").is_dir():

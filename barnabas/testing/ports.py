@@ -4,9 +4,9 @@ The kernel may give an ephemeral port to another process as soon as no socket is
 prevents that by keeping its own socket bound to the port, without listening. The node can still bind the same port and
 listen on it.
 
-Other systems do not allow that second bind. There, the module picks a port outside the ephemeral range, which the
-kernel never hands out by itself. Another test run could still pick the same port. So the module also binds the UDP port
-with that number, and test runs skip a port whose UDP port is taken.
+Other systems do not allow that second bind. There, the module picks a port outside the ephemeral range, so the kernel
+never hands the port out by itself. But a concurrent test run could still pick the same port. To prevent that, the
+module binds the UDP port of the same number as a lock, and skips every port whose UDP port is already bound.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
 """Reads records, offsets and groups from the nodes that have the current state.
 
 After a fault, two kinds of nodes would give outdated answers. An isolated node still believes that it leads its
-partitions, and a newly elected leader does not yet know what was committed. So a query first asks all reachable nodes
-for each partition's leader, and picks the leader with the newest epoch. It then asks those leaders, and repeats this
-until all of them are ready.
+partitions, and a newly elected leader does not have an up-to-date high watermark yet. So a query first asks all
+reachable nodes who leads each partition, and trusts the answer with the newest leader epoch. It then sends its request
+to those leaders. If a leader is not ready yet, the query starts over.
 """
 
 from __future__ import annotations
@@ -89,8 +89,9 @@ class Queries:
     def await_replication(self, topic: str) -> None:
         """Waits briefly until the topic's current records are replicated.
 
-        This is needed because a write with acks=1 returns before the followers have the record. A timeout is not an
-        error, because the test may have stopped the replication on purpose.
+        This is needed because a write with acks=1 returns before the followers have the record. If the records are
+        still not replicated after the wait, the method just returns, because the test may have stopped the replication
+        on purpose.
         """
         ends = self._ends(topic)
         written = {end.partition: end.end_offset for end in ends}

@@ -40,7 +40,7 @@ class Plan:
     existed: frozenset[str] = frozenset()
     """The digests (hashes) of the cluster file's users, ACLs and schemas that have existed in the cluster before.
 
-    They reveal that a missing entry was deleted. See `history.py`.
+    If the cluster lacks an entry whose digest is in this set, somebody has deleted that entry. See `history.py`.
     """
     missing: set[str] = field(default_factory=set)
     """The digests (hashes) of the cluster file's users, ACLs and schemas that the cluster lacks now."""

@@ -199,7 +199,7 @@ def _config(kind: str, keys: Mapping[str, Value]) -> dict[str, str]:
 def parse_setting(kind: str, name: str, value: Value) -> str:
     """Returns the text of a setting, after checking its name and the type of its value.
 
-    Valid ranges differ between releases, so the cluster checks those.
+    The value's range is not checked here. The cluster checks it, because the valid range depends on the release.
     """
     table = key_table(kind)
     key = table.get(without_listener(name))

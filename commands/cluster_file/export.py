@@ -1,7 +1,8 @@
 """Writes the cluster file of an existing cluster.
 
-Each exported entry is checked by parsing it as `barnabas apply` would. If parsing changes the entry's meaning, the
-entry is left out with a warning.
+The cluster may hold a setting, ACL or quota that a cluster file cannot express. To find these, the export parses them
+as `barnabas apply` would. An entry that fails to parse, or that parses into something different, is left out with a
+warning.
 """
 
 from __future__ import annotations
@@ -93,7 +94,8 @@ class Exporter:
     def _has_higher_static_minimum(self) -> bool:
         """Whether some broker's server.properties sets min.insync.replicas above 1.
 
-        If so, a cluster-wide dynamic value of 1 is a deliberate override, rather than just the default.
+        The export normally leaves out a cluster-wide min.insync.replicas=1, because a controller stores that default by
+        itself. But if a broker's file has a higher value, the cluster-wide 1 overrides it, and must be exported.
         """
         found = self._describe_brokers(["min.insync.replicas"])
         synonyms = (each for entries in found.values() for entry in entries for each in entry.synonyms)
@@ -193,10 +195,10 @@ class Exporter:
         )
 
     def _number_references(self) -> None:
-        """Writes a `version` into each exported schema reference, if the file has several versions of its subject.
+        """Adds a `version` to each exported schema reference whose subject has several versions in the cluster file.
 
-        `barnabas apply` registers the versions in the order of these numbers. Version -1 (the latest) is replaced by
-        the highest exported version.
+        `barnabas apply` needs these numbers to register the subject's versions in order. A reference to version -1 (the
+        latest) gets the highest exported version number.
         """
         for subject, version, content in self._references:
             if len(versions := self._versions[subject]) > 1:

@@ -22,8 +22,9 @@ from commands.cluster_file.declarations import Acls, Declarations, Subject, User
 DIGESTS_MAX: Final = 3500
 """The most digests that fit into the broker setting that lists which entries of a cluster file have existed.
 
-A larger file gets this many digests of single entries. Once all of its entries have existed, one more digest is added,
-which stands for all entries together. That digest no longer matches if any entry is edited.
+If the file has more entries, only this many get a digest of their own. The rest are covered by one extra digest, which
+is computed from the whole list of entries. The extra digest is stored once every entry has existed. Editing any entry
+makes it stop matching.
 """
 
 

@@ -67,7 +67,7 @@ class BrokerUnavailableError(ClientError):
 def deletes_records(key: str, new: str, config: Config, new_policy: str) -> bool:
     """Whether changing the setting `key` to `new` can delete records of a topic whose current settings are `config`.
 
-    Returns True if the current value is unknown.
+    Returns True if `key` is a setting that can delete records, and its current value or the cleanup policy is unknown.
     """
     if key not in _RISKY_KEYS:
         return False
@@ -104,8 +104,9 @@ def _configs_that_keep_most(config: Config) -> Iterator[Config]:
     """Yields worst-case guesses at a topic's settings on a broker that cannot be asked for them.
 
     The caller needs to know whether changing a setting would delete records. That depends on the setting's current
-    value, which may come from each broker's own defaults. A change deletes the most where the current value keeps the
-    most. So each guess is a copy of `config` in which the broker's own defaults keep as many records as possible.
+    value, which may come from the broker's own defaults. For example, retention.ms=1000 deletes records if the broker's
+    default is unlimited retention. So each guess is a copy of `config` that assumes broker defaults under which a
+    change would delete the most records, such as unlimited retention.
     """
     own = {key for key, entry in config.items() if SOURCES.get(entry.config_source) not in ("topic", "cluster")}
     for policy in ("", "compact,delete"):

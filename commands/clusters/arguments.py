@@ -102,8 +102,8 @@ def _completer(kind: str) -> Callable[..., list[str]]:
 def add_common(parser: argparse.ArgumentParser, *, is_again: bool = False) -> None:
     """Adds the options that choose the cluster and the output format.
 
-    Set `is_again` if the parent parser already has these options. Both `topic --json list` and `topic list --json` then
-    work.
+    Set `is_again` if the parent parser already has these options. The user can then give an option before or after the
+    action: `topic --json list` or `topic list --json`.
     """
     add_cluster(parser, is_again=is_again)
     add_output_mode(parser, is_again=is_again)

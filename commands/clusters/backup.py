@@ -105,8 +105,8 @@ def add(parser: argparse.ArgumentParser) -> None:
 def _opened(
     options: argparse.Namespace, config: NodeConfig | None = None
 ) -> Iterator[tuple[ObjectStore, Chain, PointHeader]]:
-    """Opens the backup at `options.url`. Yields the object store, the chain of backup points, and the header of the
-    newest backup point.
+    """Opens the backup at `options.url`. Yields the object store, the backup's `Chain` (which reads its backup points),
+    and the header of the newest backup point.
 
     Errors in reading the backup are raised as ClientError.
     """

@@ -423,7 +423,10 @@ def _find_groups(
     """Returns the groups that match the names and patterns in `names`, by group id. An empty `names` matches all.
 
     Some groups consume no topics, such as Kafka Connect's. Such a group is returned only if `names` has its exact id,
-    or if `with_others` is set. If a `reader` is given, groups with an unavailable coordinator are skipped.
+    or if `with_others` is set.
+
+    A group whose coordinator is unavailable cannot be listed. Pass a `reader` to skip such groups instead of waiting
+    for them.
     """
     listed = list_all_groups(client) if reader is None else reader.groups()
     if reader is None and not (names and {*names} <= {each.id for each in listed}):

@@ -43,7 +43,8 @@ _PUBLIC_KEYS: Final = (
 )
 """The suffixes of client property keys whose values are safe to print.
 
-Without this list, the values would be hidden: every key that is not a known broker setting counts as a secret.
+A profile's values are hidden by default, because every key that is not a known broker setting counts as a secret. The
+keys with these suffixes are the exceptions.
 """
 
 

@@ -334,10 +334,10 @@ def _run_level(options: argparse.Namespace) -> int:
 
 
 def _match_subjects(registry: Registry, wanted: list[str]) -> list[str]:
-    """Returns the subjects that match names and patterns.
+    """Returns the subjects that match the names and patterns in `wanted`.
 
-    A name that is not registered is returned too, with a note on standard error. A subject can have a compatibility
-    level before it has any version.
+    A name that the registry does not list is returned too, with a note on standard error. This is because a subject can
+    have a compatibility level before its first version is registered.
     """
     if not wanted:
         return []

@@ -50,8 +50,8 @@ def client_properties(*files: str, servers: str | None = None, of_controllers: b
     """Reads a client's properties from `files` and KAFKA_OPTS. Later files override earlier ones, and all files
     override KAFKA_OPTS.
 
-    A file may also be a node's server.properties. The client's properties are then derived from the node's listener
-    that matches the addresses in `servers`.
+    A file may also be a node's server.properties. The function then finds the node's listener for the addresses in
+    `servers`, and derives the client's properties from that listener's settings.
     """
     from config.java_options import client_java_options
 

@@ -151,10 +151,10 @@ def warn(error: object) -> None:
 
 
 def warn_of_wrong_address(properties: Mapping[str, str], group: str | None = None) -> None:
-    """Warns immediately if no broker is reachable at its advertised address.
+    """Checks at once whether any broker is reachable at its advertised address, and warns if none is.
 
-    librdkafka would report an unresponsive address only after ten seconds, and without the cause. If `group` is given,
-    this function also warns if that group cannot get a coordinator.
+    Without this check, the user would wait ten seconds for librdkafka's error, which does not name the cause. If
+    `group` is given, the function also warns if that group cannot get a coordinator.
     """
     try:
         settings = settings_of(properties, Settings(keeps_trying=True))

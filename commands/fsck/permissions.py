@@ -1,7 +1,7 @@
 """Checks that the owner of a log directory can read and write everything in it.
 
-If the node was ever started as another user, often root, that run has left files that the owner cannot open. A repair
-that runs as root can leave such files too, so `fsck --repair` ends with this check.
+A node that was once started as another user, often root, leaves files that the directory's owner cannot open. Running
+`fsck --repair` as root can leave such files too, so that command runs this check as its last step.
 """
 
 from __future__ import annotations

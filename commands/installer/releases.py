@@ -38,9 +38,10 @@ LINK_FOLDER: Final = Path("/usr/local/bin")
 VENV_MARKER: Final = "pyvenv.cfg"
 EXECUTABLE: Final = 0o755
 _FIRST_WITH_LEVEL_WARNING: Final = "0.6.0"
-"""The first release that warns, during a rollback, that feature levels were not checked.
+"""The first release whose installer prints a warning, during a rollback, that feature levels were not checked.
 
-In a rollback to an earlier release, the rollback script prints the warning itself.
+A rollback runs the installer of the release that it returns to. If that release is older than this version, the
+rollback script has to print the warning instead.
 """
 _TEMPORARY: Final = ".barnabas-temporary"
 """The name of the installer's temporary folder. Only the process that holds the installation's lock uses the folder.
@@ -112,12 +113,11 @@ class Releases:
         self._publish(temporary, release)
 
     def store_environment(self, environment: Path, code: Path) -> None:
-        """Stores a virtual environment with an earlier Barnabas as the release `venv`, so that a rollback can return to
-        it.
+        """Saves a link to the virtual environment from which Barnabas ran before the upgrade, as a release named
+        `venv`. A rollback can then return to that environment.
 
-        A rollback normally uses the installer of the release that it returns to. But the Barnabas in the environment
-        may be too old to have an installer. So the current installer is copied from the folder `code` into the release
-        `venv`.
+        A rollback runs the installer of the release that it returns to. But the Barnabas in the environment may be too
+        old to have an installer. So the current installer is copied from the folder `code` into the `venv` release.
         """
         temporary = self._clear_temporary()
         shutil.copytree(code, temporary / "installer", ignore=shutil.ignore_patterns("__pycache__"))

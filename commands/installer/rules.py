@@ -44,8 +44,8 @@ class FileEdit(Struct, frozen=True):
     def select_changes(self, present: Mapping[str, str]) -> dict[str, str | None]:
         """Returns the part of this edit that can still be applied, as the new value for each key.
 
-        `present` has the file's current values. A key is left out if its current value differs from its value in
-        `self.old`, which is the value before the edit.
+        `present` has the file's current values. A key is included only if it still has the value that the edit expects
+        to replace (`self.old`).
         """
         return {key: value for key, value in self.new.items() if present.get(key) == self.old[key]}
 
@@ -98,8 +98,8 @@ class Action(Enum):
     RESTART_WATCHER = auto()
     """Restarts the watcher (`doctor --watch`).
 
-    This is done after the node's restart, because the watcher of release 0.4.0 immediately reports every problem that
-    it finds at startup.
+    This step comes after the node's restart. At startup, the watcher of release 0.4.0 immediately reports every problem
+    that it finds, so it would report the restarting node as down.
     """
     FINISH = auto()
 

@@ -77,7 +77,8 @@ class EntityKind(NamedTuple):
     source: int | None
     """The `config_source` that DescribeConfigs reports for a value set directly on an entity of this kind.
 
-    If it is None, the tool shows the values from all sources.
+    `--describe` uses it to show only the entity's own values. None means that `--describe` shows all values, including
+    inherited ones.
     """
 
 
@@ -156,7 +157,8 @@ def run(arguments: Sequence[str]) -> int:
 def _entities(options: ParsedOptions) -> tuple[list[str], list[str]]:
     """Returns the entity types and the entity names that the command line gives, as two lists.
 
-    A type without a matching name selects all entities of that type.
+    The lists are paired by position. If there are fewer names than types, a type without a name selects all entities of
+    that type.
     """
     flags = [flag for flag in (*_FLAGS, *_DEFAULT_FLAGS) if options.has(flag)]
     kinds = options.values("entity-type")

@@ -168,8 +168,8 @@ class GroupTool(NamedTuple):
     def delete(self, client: Client, groups: Collection[str], separator: str) -> list[str]:
         """Deletes groups, prints the result, and returns the ids of the deleted groups.
 
-        `separator` joins their names in the report. `kafka-share-groups` and `kafka-streams-groups` do not delete a
-        group of another type, and report it as a failure.
+        `separator` goes between the group ids in the printed result. `kafka-share-groups` deletes only share groups,
+        and `kafka-streams-groups` only streams groups. Both report any other group as a failure.
         """
         own = groups if self.type == CONSUMER else {each.id for each in self.listed(client)}
         failed = {group: f"Group '{group}' is not a {self.type} group." for group in groups if group not in own}
@@ -195,7 +195,7 @@ class GroupTool(NamedTuple):
 def chosen(text: str | None, known: Sequence[str], what: str, which: str) -> list[str]:
     """Parses a comma-separated list of names, each of which must be in `known`. Case is ignored.
 
-    Raises UsageError otherwise, with the text `Invalid {what} ... Valid {which} are: ...`.
+    Raises UsageError for any other name, with the text `Invalid {what} ... Valid {which} are: ...`.
     """
     if text is None:
         return []

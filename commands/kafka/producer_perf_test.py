@@ -1,7 +1,7 @@
 """`kafka-producer-perf-test`: writes generated records, and prints their throughput and latency.
 
-The producer is librdkafka, fed from Python, so small records measure the tool more than the broker. Counterpart:
-ProducerPerformance.
+The tool passes each record from Python to librdkafka. With small records, that overhead limits the throughput, so the
+result says little about the broker. Counterpart: ProducerPerformance.
 """
 
 from __future__ import annotations

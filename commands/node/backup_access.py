@@ -57,8 +57,9 @@ def _find_own_secret(location: StoreLocation) -> BackupSecret | None:
 
     Returns None if the file has no secret.
 
-    The secret belongs to the backup whose URL is in the file. If `location` is another URL, that backup may be
-    unencrypted. So the function first tries to open it without a secret, and returns None if that works.
+    The key file holds a secret and the URL of the backup that the secret belongs to. A backup at any other URL may be
+    unencrypted. So if `location` is another URL, the function first tries to open `location` without a secret, and
+    returns None if that works.
     """
     from restore.store_access import open_retrying_backup
     from storage.backup.secret_check import BackupSecretError, check_secret

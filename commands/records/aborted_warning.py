@@ -68,12 +68,14 @@ class QueueAbortedWarning(AbortedWarning):
 class GroupAbortedWarning(AbortedWarning):
     """Warns that the output of `consume` with a consumer group may contain aborted records.
 
-    The warning is due if any printed record belongs to a transaction, but librdkafka does not tell whether one does. So
-    this class fetches a few offsets again with read_committed, and looks for a transaction in the responses.
+    The warning is needed if any printed record belongs to a transaction. librdkafka does not reveal that. So this class
+    fetches a few offsets again with read_committed, and looks for a transaction in the responses.
 
-    A few offsets are enough. A transaction ends with a marker, which takes an offset but is not printed. If the marker
-    lies between two printed records, it leaves a gap in the printed offsets. Otherwise the transaction is still open at
-    the last printed offset. So the class fetches at each gap, and at the last printed offset.
+    A transaction ends with a marker, which takes an offset but is never printed. There are two cases:
+
+    - The marker lies between two printed records, and leaves a gap in the printed offsets. So the class fetches at each
+      gap.
+    - The transaction is still open at the last printed offset. So the class fetches at that offset too.
     """
 
     def __init__(self, client: Client) -> None:

@@ -42,9 +42,10 @@ class Bounds(NamedTuple):
     """
     times: TimeRange | None = None
     find_later: Callable[[], Bounds] | None = None
-    """A function that looks up the current end offsets of the logs, and returns them as new bounds.
+    """A function that looks up the current end offsets of the partitions, and returns them as new bounds.
 
-    It is set only if the requested end time is in the future. The read loop calls it once that time has passed.
+    If the user asks to read until a time in the future, the offsets at which to stop are not known yet. The read loop
+    then calls this function once that time has passed. In all other cases the field is None.
     """
 
     @property

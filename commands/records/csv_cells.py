@@ -24,9 +24,10 @@ NULL_MARKERS: Final = ("NULL", "\\N", "NA", "null")
 """The cell texts that databases and R write for null."""
 _JSON_MESSAGES: Final = ("google.protobuf.Struct", "google.protobuf.ListValue", "google.protobuf.Any")
 _R_POWER_OF_TEN: Final = re.compile(r"-?[1-9]e\+\d\d", re.ASCII)
-"""Matches round integers as R writes them, such as 1e+05 for 100000.
+"""Matches round integers as the R language writes them to a CSV file, such as 1e+05 for 100000.
 
-Such numbers are exact. In contrast, a spreadsheet writes a capital E, and may have rounded the number.
+An integer cell with an exponent is normally rejected, because a spreadsheet may have rounded it. R's numbers are exact,
+so they are accepted. They can be told apart because spreadsheets write a capital E.
 """
 
 _BOOLEANS: Final = {

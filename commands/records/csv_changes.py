@@ -33,10 +33,10 @@ class ChangeDetector:
         self._parser = CellParser(lambda _: (), ",", decimal_mark=".")
         self._warned: set[str] = set()
         self._common_fields: dict[int, tuple[FieldType | None, set[str]]] = {}
-        """For each schema seen so far, a pair: the schema's type, and the names of the fields that were present in
-        every record of that schema.
+        """For each schema seen so far, a pair: the schema's parsed type, and the names of the fields that were present
+        in every record of that schema.
 
-        The key is `id()` of the type.
+        The dictionary's key is `id()` of the `FieldType` object.
         """
         self._has_tombstones = self._has_empty_values = False
 
@@ -134,8 +134,8 @@ def _find_field(record: FieldType | None, name: str) -> FieldType | None:
 def _is_certain(raw: bytes, cell: str, field: FieldType) -> bool:
     """Whether `produce` is certain to parse `cell` back into `raw`, the JSON value from which the cell was printed.
 
-    The caller can then skip its trial parse of the cell. This holds for text in a string field, for objects and arrays,
-    and for the number and time types that only Avro and Protobuf have.
+    If so, the caller does not need to parse the cell and compare the result. The function returns True for text in a
+    string field, for objects and arrays, and for the number and time types that only Avro and Protobuf have.
     """
     if not cell:
         return False

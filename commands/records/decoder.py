@@ -36,8 +36,9 @@ class RecordDecoder:
         """Creates a decoder for the command's options. Raises ClientError if `--decode` is given and no registry is
         known.
 
-        With `is_copy`, a decoded Protobuf value includes its message name, which `produce` needs to encode it again.
-        With `quotes_text`, a decoded result that is plain text is returned as a quoted JSON string.
+        Set `is_copy` if `produce` may read the output. A decoded Protobuf value then includes its message name, which
+        `produce` needs to encode the value again. With `quotes_text`, a key or value that decodes to plain text is
+        returned as a quoted JSON string.
         """
         self._options = options
         self._uses_schemas = uses_schemas

@@ -45,13 +45,13 @@ class PartEncoder(NamedTuple):
             raise ClientError(str(error)) from None
 
     def find_changed_branch(self, origin: str) -> tuple[str, str] | None:
-        """Checks whether a record copied from the topic `origin` could end up in another union branch when it is
-        encoded with this encoder's schema.
+        """Checks whether copying records from the topic `origin` could move a value to another branch of a union.
+
+        That can happen if this encoder's schema differs from the schema that the records were written with. The
+        writer's schema is unknown, so the method tries every version of two subjects: the subject of `origin`, and this
+        encoder's subject.
 
         Returns the names of the old and the new branch, or None if no such case is found.
-
-        It is unknown which schema version the copied records were written with. So every version is tried as the
-        writer's schema, both from the subject of `origin` and from this encoder's subject.
         """
         registry, target = self.serde.registry, self.value_type()
         if not any(find_unions(target)):

@@ -12,7 +12,8 @@ class ExpiryWarning:
     def __init__(self, settings: TopicSettings) -> None:
         self._settings = settings
         self._oldest_kept_ms: dict[str, float] = {}
-        """The oldest timestamp that each topic retains, by topic name.
+        """The oldest record timestamp that is still within each topic's retention time, by topic name. Producing an
+        older record causes a warning.
 
         The value 0 turns the warning off for a topic, either because the topic needs no warning or because it has
         already had one.

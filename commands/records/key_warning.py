@@ -173,8 +173,8 @@ class KeyWarning:
     def _may_have_registry(self) -> bool:
         """Whether a schema registry seems to be in use: the user has named one, or the cluster has a `_schemas` topic.
 
-        Probing the registry's default port would have a side effect: the first connection makes a node start its
-        registry.
+        This check does not try to connect to the registry's default port. A node starts its built-in registry on the
+        first connection, so the attempt itself would start a registry.
         """
         return named_url(self._options) is not None or SCHEMAS_TOPIC in topic_names(self._client)
 

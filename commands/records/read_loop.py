@@ -43,7 +43,8 @@ class ReadLoop:
     ) -> None:
         """Opens the consumer. `maximum` limits the number of records, and `timeout_s` the idle time.
 
-        With a `client`, partitions are read without a group, and the client is closed at the end.
+        If `client` is given, the loop uses it to read the partitions without a consumer group, and closes it at the
+        end.
         """
         self.count = 0
         self.stopped_by: int | None = None

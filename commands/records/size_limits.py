@@ -1,7 +1,7 @@
 """Checks the records of `produce` against the topic's max.message.bytes, instead of librdkafka's own size limit.
 
 max.message.bytes limits a whole batch. Java's producer splits a batch that the broker rejects as too large, but
-librdkafka never does.
+librdkafka never does. So this module also chooses a batch.size that fits the topic's limit.
 """
 
 from __future__ import annotations

@@ -60,7 +60,8 @@ class TimeRange:
         self._skipped_bytes: dict[TopicPartition, int] = {}
         """For each partition, the bytes read since its last record within the time range.
 
-        A partition gets an entry once one of its records is past the end of the time range.
+        Counting starts when a partition has a record that is too new for the range. Reading of the partition stops when
+        the count exceeds `lookahead_bytes`.
         """
         self.incomplete: set[TopicPartition] = set()
         """The partitions whose reading has stopped, although their unread part may have more records in the time

@@ -42,7 +42,8 @@ class TopicSettings:
 def is_allowed(client: Client, topic: str, operation: Operation) -> bool:
     """Whether the user may perform an operation on a topic, according to the metadata. True if that is unknown.
 
-    The operation is not simply attempted, because each denial would appear in the audit log and in `doctor`.
+    The function asks for the topic's authorized operations instead of trying the operation. A denied attempt would
+    appear in the audit log and in `barnabas doctor`.
     """
     request = MetadataRequest(
         topics=[MetadataRequest.MetadataRequestTopic(name=topic)],

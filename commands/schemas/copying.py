@@ -179,10 +179,10 @@ class SchemaCopy:
         """Returns the settings to change in the destination registry, by subject or context. The key None stands for
         the default context.
 
-        A context has default settings for its subjects, and these defaults are normally copied to the same context in
-        the destination. But there, the context may also hold subjects that the source lacks, and new defaults would
-        affect them too. In that case the context is left unchanged, and the source's defaults are set on each copied
-        subject.
+        Each context of a registry has default settings for its subjects. These defaults are normally copied to the
+        destination's context of the same name. But that context may also hold subjects that the source lacks, and new
+        defaults would affect those subjects too. In that case the context's defaults are left unchanged, and the
+        source's defaults are set on each copied subject instead.
         """
         source = self.source.registry
         destination = self._destination.registry

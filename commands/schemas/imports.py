@@ -51,7 +51,8 @@ class ImportRegistrar:
         """Prepares to register the files that a .proto file imports.
 
         The files are searched for in `folders`, and registered in the same registry context as `subject`. `given` has
-        the references that the user supplied. Those imports are fetched from the registry, not read from files.
+        the references that the user supplied. An import that has such a reference is fetched from the registry instead
+        of being read from a file.
         """
         self._registry = registry
         self._folders = folders

@@ -43,8 +43,8 @@ def usual_url(bootstrap: str) -> str | None:
     """Returns the URL of the local registry on its default port, if `bootstrap` is a local node on Kafka's default
     port. Otherwise returns None.
 
-    The registry on the default port is assumed to belong to the node on the default port. A node on another port is
-    part of another cluster, and this registry would decode that cluster's records with the wrong schemas.
+    The registry on the default port is assumed to belong to the node on the default port. A node on another port may
+    belong to another cluster, whose records this registry would decode with the wrong schemas.
     """
     for host, port in parse_addresses(bootstrap):
         if host.lower() in LOCAL_HOSTS and port == DEFAULT_PORT:

@@ -1,8 +1,9 @@
 """The commands that set up a production cluster: `init`, `join`, `cluster grow`, `client`, `change-address`,
 `replace-key` and `service`. Start with `init.py`, and then `node_setup.py`.
 
-They need no protocol of their own. The cluster key holds the CA, so each host issues its own certificates, writes plain
-Kafka files, and asks the cluster with Kafka's requests.
+The user copies one file to each host: the cluster key, which holds the cluster's CA. With it, each host issues its own
+certificates, writes plain Kafka configuration files, and queries the cluster with Kafka's requests. So the commands
+need no protocol of their own.
 
 Each command gathers facts about the host and the cluster, lets `rules/` decide, and builds a `Plan` of the steps that
 are still missing. Nothing changes until the plan runs. So `--dry-run` shows the real steps, and running an interrupted
@@ -10,14 +11,14 @@ command again finishes it.
 
 The other design rules:
 
-- Only `init` founds a cluster, and always with a new CA. So if a script repeats it on a rebuilt machine, no existing
-  client or node trusts the result. A node from `init` never formats its own disk (`barnabas.cluster.id`).
+- Only `init` creates a cluster, and always with a new CA. So if a script repeats `init` on a rebuilt machine, no
+  existing client or node trusts the new cluster. A node from `init` never formats its own disk (`barnabas.cluster.id`).
 - Users' edits are kept. A command generates each file for the old and for the new state, and changes only the keys that
   differ between the two. A file's header lets a later release update the defaults that were not edited.
-- `cluster.key` does not show which key a host is using, because users may overwrite it with an older or newer key. So
-  a command reads the old state from the node's files, and from a hidden copy of the key (`host_keys.py`).
-- The backup's URL and secret always change together. If keys disagree about them, the values that the running nodes use
-  win (`rules/backups.py`).
+- `cluster.key` does not show which key a host is using, because users may overwrite it with an older or newer key. So a
+  command reads the old state from the node's files, and from a hidden copy of the key (`host_keys.py`).
+- The backup's URL and secret always change together. If copies of the cluster key disagree about them, the values that
+  the running nodes use win (`rules/backups.py`).
 - A new or restored node gets its settings from the cluster, because settings in a saved key would go out of date.
   Brokers report their settings to `join` through a private DescribeConfigs key. For a restore, they also store them in
   each backup point (`config/cluster_settings.py`).

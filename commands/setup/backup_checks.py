@@ -27,11 +27,11 @@ FIRST_POINT_S: Final = 60.0
 
 
 def check_same_history(setup: NodeSetup, latest: PointHeader) -> None:
-    """Raises SetupError unless this cluster may continue the existing backup whose newest backup point is `latest`.
+    """Raises SetupError unless this cluster may write to the existing backup whose newest backup point is `latest`.
 
-    Each restore gives the cluster a new generation id, and each backup point records the generation that wrote it. If
-    `latest` is from another generation, the brokers would be fenced from writing to the backup. The exception is a
-    generation whose backup the user has told the cluster to take over.
+    Each restore gives the cluster a new generation id, and each backup point records the generation that wrote it.
+    Brokers are fenced from writing to the backup of another generation. So `latest` must be from the cluster's own
+    generation, or from a generation whose backup the user has explicitly told the cluster to take over.
     """
     settings = read_stored_settings(setup.node) or {}
     if latest.generation not in (settings.get(GENERATION) or setup.key.cluster_id, settings.get(TAKE_OVER)):
@@ -45,9 +45,9 @@ def check_same_history(setup: NodeSetup, latest: PointHeader) -> None:
 def check_agreement(setup: NodeSetup, cluster: Membership, known: Sequence[ClusterKey]) -> bool:
     """Returns whether all other nodes are running, and use the same backup URL and secret as this host.
 
-    If they do, the backup at that URL is certainly the cluster's current one. It may still have a marker that says that
-    the backup has moved elsewhere, for example after an interrupted move. The function then removes this wrong marker,
-    and marks the cluster's former backups as moved instead.
+    If they do, the function also corrects the "backup has moved" markers in the object stores. The backup that all
+    nodes use is the current one, so it must not have a marker. It may still have one, for example after an interrupted
+    move to another URL. The function then removes that marker, and marks the cluster's former backups as moved.
     """
     installation, key = setup.installation, setup.key
     others = [each for each in cluster.members.values() if each.id % NODE_IDS_APART != setup.node.id]

@@ -1,7 +1,7 @@
 """`init --encrypt-backup`: adds a backup secret to the cluster key, and tells the user what is encrypted.
 
-The backup at a given URL always keeps the same secret. A cluster key loses its secret only if the cluster goes back to
-an earlier, unencrypted backup.
+The secret of an existing backup never changes: a new secret needs a new backup URL. The secret is removed from the
+cluster key only if the cluster goes back to an earlier, unencrypted backup.
 """
 
 from __future__ import annotations

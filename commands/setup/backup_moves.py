@@ -4,12 +4,13 @@ The cluster key, a file that the user saves for restores, contains the backup's 
 to a new URL, and the user later restores with a key that was saved before the switch. That would restore outdated
 records from the old backup. To prevent this, the old backup gets a marker: a file that holds the new URL.
 
-The current backup has no marker. Only the setup commands change markers. So a backup is not marked as moved when it is
-restored into a fork (a separate copy of the cluster), or restored read-only.
+The current backup has no marker. Only the setup commands write markers. So restoring a backup read-only, or into a fork
+(a separate copy of the cluster), does not mark the backup as moved.
 
-A marker is encrypted with the secret of the backup that it is in. That secret may be unavailable, for example after an
-earlier backup was restored, and the marker is then written unencrypted. Another cluster may be using that URL by now,
-so an unencrypted marker also has the cluster id, on a second line.
+A marker is normally encrypted with the secret of the old backup. If that secret is unavailable, for example after an
+earlier backup was restored, the marker is written unencrypted. Without the secret, the command cannot tell whether
+another cluster uses the old URL by now. So an unencrypted marker has the cluster id on a second line, and other
+clusters ignore the marker.
 """
 
 from __future__ import annotations

@@ -61,7 +61,9 @@ def apply_backup_options(key: ClusterKey, options: argparse.Namespace) -> Cluste
 def _check_names(file: Path, variables: dict[str, str], prefix: str | None) -> None:
     """Checks the variable names in a file with object store credentials.
 
-    The object store's client would ignore a misspelt name, and silently fall back to the machine's cloud role.
+    Warns if no name begins with `prefix`, and raises SetupError if the file has only one of the two AWS key variables.
+    Without this check, the object store's client would ignore a misspelt name, and silently fall back to the machine's
+    cloud role.
     """
     if prefix and not any(name.startswith(prefix) for name in variables):
         warn(f"{file} has no credentials for this store: their names begin with {prefix}")
@@ -93,8 +95,8 @@ def open_backup(installation: Installation, key: ClusterKey) -> Iterator[ObjectS
 def open_raw_store(installation: Installation, key: ClusterKey) -> Iterator[ObjectStore]:
     """Opens the backup's object store without encryption, and turns its errors into SetupError.
 
-    The store is opened with the environment variables that the node will have. The caller's own credentials might work
-    where the node's do not.
+    The store is opened with the node's environment variables, not with those of the user who runs the command.
+    Otherwise a check could pass with the user's credentials, although the node's credentials do not work.
     """
     assert key.backup_url is not None
     if (folder := find_folder(key)) is not None and not folder.is_dir():

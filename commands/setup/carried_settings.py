@@ -79,10 +79,11 @@ class SettingsPlanner:
         self._given = {name: value for name, value in entries.items() if name not in reserved}
 
     def plan_new_member(self, reported: Mapping[int, ClusterSettings]) -> ClusterSettings:
-        """Plans the settings of a node that is new to the cluster.
+        """Returns the keys to set in the server.properties of a node that is new to the cluster.
 
-        `reported` has the settings of the running nodes, or of the nodes in the backup. If it is empty, only
-        `--settings` applies.
+        `reported` has the settings of the running nodes, or of the nodes in the backup, by node id. The new node takes
+        over these settings, and `--settings` is applied on top. If `reported` is empty, the node starts from its own
+        file or from the generated defaults.
         """
         nodes = self._compare(reported)
         if not nodes:

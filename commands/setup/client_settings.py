@@ -46,7 +46,8 @@ _FETCH_LIMIT: Final = {"fetch.max.bytes": str(3 << 20)}
 
 With this limit, responses from three brokers can cross a 10 Mbit/s link within the request timeout.
 
-The client has to set this limit, because brokers cannot detect a slow link behind a proxy.
+The limit has to be in the client's settings. A broker cannot make its responses smaller by itself, because it cannot
+detect a slow link behind a proxy.
 """
 _LIBRDKAFKA: Final = {
     "topic.metadata.refresh.interval.ms": str(_REFRESH_MS),

@@ -24,7 +24,8 @@ PLAIN_FORMAT: Final = 1
 SECRET_FORMAT: Final = 2
 """The format version of a cluster key that has a backup secret.
 
-Releases up to 0.5.0 must reject such a key, because they would drop the secret.
+Releases up to 0.5.0 do not know the secret, and would drop it when they write the key. The higher format version makes
+them reject the key instead.
 """
 SIZE_MAX: Final = 1 << 20
 PASSWORD_BYTES: Final = 20

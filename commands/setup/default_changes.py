@@ -115,9 +115,9 @@ def read_header(text: str) -> str:
 def update_header(text: str) -> str:
     """Returns a generated file's text with its header comment replaced by this release's header.
 
-    The header records how many rows of `DEFAULT_CHANGES` have been processed for the file. If a newer release has
-    recorded more rows than this release has, the text is returned unchanged. With a lower count, the newer release
-    would later apply its rows a second time.
+    The header records how many rows of `DEFAULT_CHANGES` have been processed for the file. A newer release may already
+    have recorded more rows than this release knows. The text is then returned unchanged. If the count were lowered, the
+    next upgrade would apply the newer rows a second time.
     """
     return text if read_revision(text) > len(DEFAULT_CHANGES) else set_header(text, format_header())
 

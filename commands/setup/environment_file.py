@@ -50,8 +50,8 @@ def read_variables(file: Path, *, is_for_systemd: bool = False) -> dict[str, str
 def read_credentials(file: Path) -> dict[str, str]:
     """Reads an object store's credentials from a file of NAME=VALUE lines.
 
-    Unlike in systemd's files, a comment may follow a value. Suspicious lines raise SetupError or ClientError, because
-    the store would report a typing error only as invalid credentials.
+    Unlike in systemd's files, a comment may follow a value. A line that looks mistyped raises SetupError or
+    ClientError. If it were accepted, the store would only report invalid credentials, without naming the cause.
     """
     variables: dict[str, str] = {}
     for number, line in read_entries(file):

@@ -24,9 +24,10 @@ from config.property_writer import set_properties
 _SHOWN_KEYS: Final = re.compile(
     r".*(servers|brokers|listeners|host|host\.name|port|url|factor|isr|roles|dirs|node\.id|client\.auth)"
 )
-"""Matches keys whose values are safe to print in a plan.
+"""Matches keys whose values are safe to print when a setup command shows its planned file changes.
 
-The plan also prints the values in systemd units, and those of broker settings that are not secret.
+The pattern is not used for systemd units, whose values are always printed. Nor is it used for known broker settings,
+which are printed unless they are secret.
 """
 _ADVICE: Final = "Keep this line. You may edit the others: commands change only the keys in their plan."
 

@@ -240,8 +240,8 @@ def _wait_for_replicas(setup: NodeSetup) -> None:
 def _set_users(setup: NodeSetup) -> None:
     """Sets the passwords of the built-in users, which are derived from the cluster key.
 
-    If an earlier run has set them, they are only checked. A password that no longer works causes a warning but is not
-    reset, because somebody may have replaced it after a leak.
+    If an earlier run has set the passwords, this function only checks that they still work. If one does not, the
+    function warns but does not reset it, because somebody may have changed it after a leak.
     """
     installation, key = setup.installation, setup.key
     address, ca = Address(setup.node.host, setup.node.ports.clients), read_client_ca(installation)

@@ -87,8 +87,8 @@ class Installation:
     def read_applied_key(self) -> ClusterKey | None:
         """Returns the cluster key that the node's files were generated from, or None if that is unknown.
 
-        The key is read from a hidden file. That file survives `rm *`, and so may be left over from an earlier cluster.
-        The file is used only if server.properties has the same cluster id.
+        The key is read from a hidden file. `rm *` does not delete hidden files, so the file may be left over from an
+        earlier cluster. It is therefore used only if its cluster id matches the one in server.properties.
         """
         if not (self.applied_key.exists() and self.server_settings.exists()):
             return None

@@ -85,8 +85,8 @@ def has_partitions(directory: Path) -> bool:
 def ask_about_empty(plan: Plan, directories: LogDirectories) -> None:
     """Makes the plan ask for confirmation before it formats an empty log directory, whose disk may just be unmounted.
 
-    The user is not asked if the node has only one log directory. In that case, replacing that directory is the very
-    purpose of the command.
+    The user is not asked if the node has only one log directory. The user has then run the command in order to format
+    exactly that directory.
     """
     if directories.unformatted and len(directories.formatted) + len(directories.unformatted) > 1:
         plan.ask(

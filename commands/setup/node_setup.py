@@ -277,8 +277,9 @@ class NodeSetup:
     def plan_format(self, directories: LogDirectories, *, founds_cluster: bool = False) -> None:
         """Plans to format the unformatted log directories.
 
-        If the metadata directory is among them, the plan stops a running node first. Other directories are formatted
-        while the node runs. The caller must then request a restart with `WantedFiles.forces_restart`.
+        If the metadata directory is unformatted, the plan stops a running node before formatting. Otherwise the node
+        keeps running, and does not use the new directories until it restarts. In that case the caller must request a
+        restart with `WantedFiles.forces_restart`.
         """
         installation = self.installation
         words = [f"--cluster-id={self.key.cluster_id}", f"--config={installation.server_settings}"]
@@ -368,7 +369,8 @@ class NodeSetup:
     def start_before_others(self) -> list[str]:
         """Starts the node during a change that every host has to make, such as installing a new cluster key.
 
-        Returns the addresses of the controllers that do not respond yet. If all respond, waits until the node is ready,
+        The node may be unable to become ready until the other hosts have made the change too. So if some controllers do
+        not respond yet, the method returns their addresses without waiting. Otherwise it waits until the node responds,
         and returns an empty list.
         """
         self.start()

@@ -1,6 +1,7 @@
 """The checks of `barnabas join` that use the health reports of the running nodes.
 
-These reports are needed because a machine cannot test its own firewall.
+A machine cannot test its own firewall. So `join` learns from the other nodes' reports whether they can reach the new
+node.
 """
 
 from __future__ import annotations

@@ -89,8 +89,8 @@ def _plan_new_key(
 ) -> ClusterKey:
     """Creates a cluster key with a new CA, plans the replacement of all generated passwords, and returns the key.
 
-    The key is stored only after the passwords have changed. Until then, running the command again starts from the
-    beginning.
+    The plan stores the new key only after it has changed the passwords. If the command is interrupted before then, the
+    next run creates another key and changes all passwords again.
     """
     client = connect_with_key(old_key, [read_spec(installation).broker_address, *old_key.brokers])
     try:
@@ -140,11 +140,13 @@ def _plan_client_folders(
 
 
 def _end_tokens(setup: NodeSetup, missing: list[str]) -> None:
-    """Revokes all delegation tokens, by storing the built-in users' passwords again. Storing a super user's password
-    makes the controller remove every token.
+    """Revokes all delegation tokens during `replace-key`.
 
-    `missing` lists the controllers that do not accept the new cluster key yet. If there are any, nothing is revoked. It
-    would be too early: anyone with the old key can create new tokens until every node has restarted with the new key.
+    The controller removes every token when a super user's password is stored. So the function stores the built-in
+    users' passwords again.
+
+    `missing` lists the controllers that do not accept the new cluster key yet. If the list is not empty, the function
+    does nothing. Until every node has restarted with the new key, anyone with the old key could just create new tokens.
     """
     if not missing:
         with setup.connect() as client:

@@ -38,9 +38,10 @@ def _store_retention(setup: NodeSetup, value: str) -> None:
 def describe_hold(setup: NodeSetup) -> list[str]:
     """Returns a warning for the command's summary if retention is on hold on the node, and otherwise no lines.
 
-    Retention is put on hold if the node has data whose former retention settings are unknown. The hold is set in
-    server.properties, but that file does not show whether it still applies: a dynamic, cluster-wide retention setting
-    ends the hold too. So this function asks the running node.
+    If a node has data whose former retention settings are unknown, the setup command puts retention on hold: it sets an
+    unlimited default retention time in server.properties. The user can end the hold with a dynamic, cluster-wide
+    retention setting, which leaves that file unchanged. So this function asks the running node instead of reading the
+    file.
     """
     with setup.connect() as client:
         if not is_held(read_broker_settings(client, setup.node.id)):

@@ -150,7 +150,7 @@ def find_services(installation: Installation) -> Services:
 def build_environment(installation: Installation, variables: Mapping[str, str]) -> dict[str, str]:
     """Returns the environment variables with which to run the node or its watcher.
 
-    The caller's own variables for Kafka, Barnabas and object stores are not passed on.
+    The result includes `variables`. It does not inherit this process's variables for Kafka, Barnabas or object stores.
     """
     if installation.is_system:
         return {"PATH": os.defpath, "HOME": str(installation.default_data.parent), **variables}

@@ -121,9 +121,10 @@ class ColumnPlanner:
         )
 
     def _choose_kind(self, shape: Shape, path: FieldPath, kinds: list[str]) -> str | None:
-        """Chooses the JSON kind, such as `number`, for a field whose values are of several kinds.
+        """Chooses the JSON kind, such as `number`, for the column of a field whose values are of several kinds.
 
-        Returns None if no kind is much more frequent than the others.
+        The most frequent kind is normally chosen, and values of other kinds become NULL. Returns None if those other
+        values are too many. The column then stays JSON.
         """
         counts = self._counter.count_by(path, _kind_of_json("j", shape))
         if not counts:

@@ -56,7 +56,7 @@ class Default(NamedTuple):
     source: History
     """The type that the field has in the schema version that declares this default.
 
-    It is a `History`, so it also leads to the field's types in newer versions.
+    The type is given as a `History` entry, which links to the field's types in newer versions.
     """
     value: Any
 
@@ -133,9 +133,8 @@ class History:
 
     @_summary
     def until_rename(self, later: History | None) -> History:
-        """This field's types in this schema version and the newer ones, as long as the field keeps its name. Versions
-        after a rename are left out.
-        """
+        """A copy of this field's history that ends before the first newer schema version in which the field has another
+        name."""
         return History(self.type, later if later and later.name == self.name else None, self.name)
 
 
@@ -146,9 +145,10 @@ class RecordFields:
 
     def __init__(self) -> None:
         self.histories: dict[int, History] = {}
-        """Each field's types across the schema versions, by field id. The fields of the newest version come first.
+        """The history of each field's type, by field id. The fields of the newest schema version come first.
 
-        A field's `History` starts at the oldest version that has the field, among the versions added so far.
+        Schema versions are added from newest to oldest. Each `History` is the field's entry for the oldest version
+        added so far that has the field.
         """
         self.own: dict[int, History] = {}
         """The histories of the fields that exist in the oldest schema version added so far, by field id."""
@@ -211,9 +211,11 @@ class RecordFields:
 
 
 class _Reader(NamedTuple):
-    """A union branch in a newer schema version that could read the values of an older version's branch.
+    """A branch of a union in a newer schema version, as a candidate for reading the values of an older version's
+    branch.
 
-    If several branches could, these tuples are sorted, and the first one is used.
+    If there are several candidates, the smallest tuple wins: the nearest version, then the best kind of match (`rank`),
+    then the first position in the union.
     """
 
     version: int
@@ -234,7 +236,7 @@ class UnionBranches:
     def add_older(self, union: FieldType) -> UnionBranches:
         """Returns a new UnionBranches that also covers `union`, the union's type in the next older schema version.
 
-        Each branch of `union` is linked to the later branch that can read its values.
+        Each branch of `union` is linked to the branch of a newer version that can read its values.
         """
         branches, result = branches_of(union), UnionBranches()
         result.own = {label: History(each, self._find_reader(each, branches)) for label, each in branches.items()}

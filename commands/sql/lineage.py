@@ -15,8 +15,10 @@ from commands.sql.syntax import Node, calls, literal_of, operands
 from schemas.field_types import ELEMENT
 
 SUBSCRIPT: Final = "[n]"
-"""The placeholder for a subscript `x[n]` in the path to a nested field. A subscript counts from 0 in JSON and from 1 in
-a list.
+"""The placeholder for a subscript `x[n]` in the path to a nested field.
+
+Subscripts are recorded because their meaning depends on the column's type: `n` counts from 0 in JSON, and from 1 in an
+SQL list.
 """
 _EXTRACTING: Final = re.compile(r"(struct|list|array)_extract|map_extract_value|unnest")
 _READING_JSON: Final = re.compile(
@@ -146,7 +148,8 @@ class Lineage:
     def _find_cte(self, table: Node) -> Node | None:
         """Returns the CTE that a table reference names, or None if it names no CTE.
 
-        Inside a CTE's own definition, the CTE's name refers to the topic of that name.
+        A CTE does not match inside its own definition. In `with orders as (select * from orders)`, the inner `orders`
+        is the topic.
         """
         ancestors = [] if table["schema_name"] else list(self._ancestors(table))
         entries = (each for outer in ancestors for each in outer.get("cte_map", {}).get("map", ()))

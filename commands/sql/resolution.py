@@ -28,7 +28,8 @@ class Branch(NamedTuple):
     named: dict[str, Resolution]
     """The conversions for this union branch, by each name under which the query selects it.
 
-    For example, if the query has `u.Sold`, the entry `Sold` produces the struct field `Sold`.
+    For example, if the query has `u.Sold` for the union field `u`, the key is `Sold`. That conversion produces the
+    value of the field `Sold` in the struct `u`.
     """
 
 
@@ -127,8 +128,9 @@ class Resolution:
     def _find_layout(self) -> UnionLayout | None:
         """Returns how to present an Avro union field to the query, or None if the field is not a union.
 
-        A field may have been a union in older schema versions, and have a single type now. A query can still select
-        that type by its branch name, as in `u.Sold`. If it does, the field is treated as a union.
+        A field counts as a union if it is one in the writer's schema version or in a newer version. A field with a
+        single type counts too if the query selects that type by its name, as in `u.Sold`. Such a query may date from a
+        time when the field was a union.
         """
         is_union = self._history.is_ever_union
         if not is_union and (self._writer.kind is Kind.MAP or not self.usage.next_steps):

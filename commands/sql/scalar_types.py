@@ -67,7 +67,7 @@ def choose_number_type(types: set[str], path: FieldPath, counter: FieldCounter) 
 def infer_text_type(path: FieldPath, counter: FieldCounter, *, is_cell: bool) -> str:
     """Infers an SQL type, such as DATE or BIGINT, for a text field of a local file.
 
-    Only unambiguous values are converted, so `NO` and `007` stay text.
+    A type is chosen only for unambiguous text. For example, `NO` does not count as a boolean, nor `007` as a number.
     """
     forms = _CELL_FORMS if is_cell else _TIME_FORMS
     cases = " ".join(f"when regexp_full_match(x, '{form}') then '{name}'" for name, form in forms.items())

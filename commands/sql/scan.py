@@ -34,7 +34,8 @@ class Ranges(NamedTuple):
 def find_ranges(client: Client, topic: str, bounds: Bounds) -> Ranges:
     """Returns the offsets to read in each partition of a topic, given the query's bounds.
 
-    An upper bound on the time is not used, because timestamps can be out of order.
+    An upper bound on the time does not shorten the ranges. Timestamps can be out of order, so a record that matches may
+    follow one that is too new.
     """
     low, high, every = bounds.low, bounds.high, list(leaders(client, [topic], "read"))
     partitions = [each for each in every if low["_partition"] <= each.partition <= high["_partition"]] or every[:1]

@@ -61,7 +61,7 @@ class _Subscripts(Enum):
     """Whether `x[n]` counts from 0 (as in JSON) or from 1 (as in SQL lists) for the arrays inside a field.
 
     Up to release 0.6.0, nested unions and recursive records were plain JSON, so queries counted from 0 in the arrays
-    inside them. These arrays still count from 0, so that those queries keep their meaning.
+    inside them. For these arrays, `x[n]` still counts from 0, so that saved queries keep their meaning.
     """
 
     UNDECIDED = auto()
@@ -153,8 +153,8 @@ def add_schema(
 ) -> bool:
     """Adds the types that a schema declares for a field to the field's `shape`.
 
-    Returns True if the schema does not fix all types. The caller must then also inspect the values to find the
-    remaining types.
+    Returns True if the schema leaves some types open, for example for an untyped map. The caller must then also inspect
+    the records' values to find those types.
     """
     type_, kind = field_.type, field_.type.kind
     shape.has_unused_default |= field_.is_json and field_.reader.load_default is not None

@@ -1,8 +1,8 @@
 """Keeps loaded rows in temporary Parquet files.
 
-The rows are split over many files to limit DuckDB's memory use. DuckDB scans 2,048 rows at a time, however large they
-are, so large records could exhaust its memory. But it never takes these rows from more than one file. So the size of a
-file bounds the memory of a scan.
+The rows are split over many files to limit DuckDB's memory use. DuckDB scans 2,048 rows at a time, regardless of their
+size, so large records could exhaust its memory. But each such batch of rows comes from a single file. So a batch is
+never larger than one file's rows.
 """
 
 from __future__ import annotations

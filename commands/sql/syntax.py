@@ -176,7 +176,8 @@ class Query:
 def _find_comparisons(condition: Node | None) -> Iterator[tuple[Node, list[Node], list[Node]]]:
     """Yields (expression, lows, highs) for each comparison that a WHERE condition requires.
 
-    The expression is at least the smallest of `lows`, and at most the largest of `highs`.
+    `lows` are lower bounds of the expression, and `highs` are upper bounds. If a list has several bounds, only one of
+    them has to hold. For example, `x > 3` gives (x, [3], []), and `x in (1, 5)` gives (x, [1, 5], [1, 5]).
     """
     if condition is None:
         return

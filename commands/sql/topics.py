@@ -113,10 +113,11 @@ class TopicTable(Table):
             )
 
     def _count_missed_tombstones(self) -> int:
-        """Counts the keys that have a tombstone, but whose earlier record compaction will not delete.
+        """Counts the keys whose latest record is a tombstone, but which also have an earlier record that compaction
+        will not delete.
 
-        This happens if a key's tombstone is in another partition than the earlier record, or encodes the key
-        differently.
+        Compaction compares key bytes within one partition. So it misses the earlier record if the tombstone is in
+        another partition, or if the tombstone's key is encoded differently.
         """
         query = f"""select count(*) from (
             select 1 from (

@@ -40,7 +40,8 @@ class UnionLayout:
     def keeps_label(self, value: object) -> bool:
         """Whether to keep the JSON wrapper that names a union value's branch, as in `{"Sold": {"total": 5}}`.
 
-        The wrapper is dropped if the query skips the branch name to reach one of the value's fields, as in `u.total`.
+        Returns False if the query selects one of the value's fields directly, as in `u.total` rather than
+        `u.Sold.total`.
         """
         return not isinstance(value, dict) or self._steps.isdisjoint(value)
 

@@ -39,8 +39,8 @@ class SchemaVersions:
         """Returns a schema's type, linked to its types in the newer versions of the subject. Raises ClientError if a
         registry request fails.
 
-        Incompatible versions are skipped. For example, if version 2 is incompatible with version 1, version 3 is
-        compared with version 1 next.
+        Newer versions that are incompatible are left out of the history. For example, if version 2 is incompatible with
+        version 1, then version 1 is linked to version 3, provided that these two are compatible.
         """
         writer = self._registry.schema(schema_id, self._subject)
         subject, number = self._find_place(schema_id, writer)
@@ -69,9 +69,10 @@ class SchemaVersions:
         return None
 
     def _find_place(self, schema_id: SchemaId, schema: Schema) -> tuple[str, int]:
-        """Returns the subject and version under which a schema is registered, trying the three subject name strategies.
+        """Returns the subject and version under which a schema is registered.
 
-        A deleted schema gets version 0, and so counts as the oldest.
+        The subjects of the three naming strategies are tried in turn: topic name, topic and record name, and record
+        name. A schema that is no longer registered gets version 0, and so counts as the oldest.
         """
         places = dict(self._registry.places(schema_id, self._subject))
         subjects = (self._subject, f"{self._topic}-{schema.name}", str(schema.name))
@@ -92,7 +93,7 @@ class SchemaVersions:
 
 
 def _is_compatible(new: Schema, old: Schema) -> bool:
-    """Whether either of two schemas can read the other's data.
+    """Whether at least one of two schemas can read data that was written with the other.
 
     Two JSON Schemas always count as compatible, because JSON can be read without a schema.
     """

@@ -97,7 +97,8 @@ class _Decommission:
     def _verify(self, votes: VoteRemoval) -> list[int]:
         """Checks once more that the decommissioned nodes have no replicas, and raises ClientError if they do.
 
-        Returns the ids of any additional nodes that would go down when the decommissioned nodes are stopped.
+        Returns the ids of the other nodes that run in the same system service as a decommissioned node, and so would
+        stop with it.
         """
         nodes = set(self._nodes)
         state = retry(self._client, lambda: observe_for_stop(self._client, nodes))

@@ -130,7 +130,7 @@ class _Planner:
         self._needed = Counter[tuple[int, str]]()
         """The bytes of disk space that the planned copies of replicas need, by (broker, log directory).
 
-        A copy frees no space, because the broker keeps its old log beside the copy.
+        The size of the replica's old log is not subtracted, because the broker keeps the old log beside the copy.
         """
 
     def plan(self, name: TopicPartition, reports: Sequence[ReplicaDifference]) -> PartitionWork:
@@ -167,11 +167,11 @@ class _Planner:
         return PartitionWork(name, topic_id, partition, plan, source, stores_choices, self._discards, discarded)
 
     def _must_discard(self, broker: int, reply: RecopyReply, size: int) -> bool:
-        """Whether `broker` must delete its old log of the partition, because it has no room for `size` more bytes.
+        """Whether `broker` must delete its old log of the partition to make room for a copy of the chosen replica.
 
-        `size` is the space needed to copy the replica that the user chose to keep, plus the space for the copies that
-        are already planned in the same log directory. Raises CannotKeepError if there is no room and the log cannot be
-        deleted. Deleting it requires --discard, and a broker whose release supports that option.
+        `size` is the bytes needed for this copy and for the copies that are already planned in the same log directory.
+        Deleting the old log requires --discard, and a broker whose release supports that option. Raises CannotKeepError
+        if there is no room and the old log cannot be deleted.
         """
         if reply.usable_bytes is None or size <= reply.usable_bytes:
             return False
@@ -210,10 +210,11 @@ def _describe_holders(works: Sequence[PartitionWork]) -> list[str]:
 def _wait_until_equal(client: Client, resolved: Mapping[TopicPartition, int], attempts: Attempts) -> None:
     """Waits until the brokers stop reporting differences between the replicas of the repaired partitions.
 
-    `resolved` maps each repaired partition to the offset at which its replicas differed. A report does not prove that
-    the repair has failed: brokers may keep reporting that offset, or a later one, until they have compared the replicas
-    again. So the function gives up only when no new report has arrived for a while. It then adds each partition that is
-    still reported to `attempts`, as a failure.
+    `resolved` maps each repaired partition to the offset at which its replicas differed.
+
+    After a successful repair, brokers may still report a difference at that offset or a later one, until they have
+    compared the replicas again. So the function keeps waiting as long as the reports change. If they stay the same for
+    a while, it gives up, and records a failure in `attempts` for each partition that is still reported.
     """
     rows: list[ReplicaDifference] = []
     changed_s, line_due_s = 0.0, time.monotonic() + LINE_INTERVAL_S

@@ -73,9 +73,10 @@ def _plan(client: Client, found: Observation, options: argparse.Namespace) -> Mo
 
 
 def _unrelieved(after: Layout) -> list[tuple[int, str]]:
-    """Returns (broker, path) for each full log directory that is still above the disk limit after the plan.
+    """Returns (broker, path) for each log directory that is full now, and would still be above its disk limit after the
+    planned moves. `after` is the replica layout after those moves.
 
-    Directories that are empty or cordoned are left out.
+    A directory is left out if it is cordoned, or would have no replicas.
     """
     return [
         (broker, path)

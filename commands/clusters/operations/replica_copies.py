@@ -122,9 +122,9 @@ def _discard_logs(client: Client, work: PartitionWork) -> None:
     """Makes the brokers in `work.discarded` delete their logs of the partition, by removing their replicas from the
     partition and then adding them again.
 
-    All these replicas are removed at once. Uploads to tiered storage are paused as long as any replica differs from the
-    leader, and so the leader's local log cannot shrink. If the replicas were replaced one by one, the first would have
-    to copy that whole log, which may be too large.
+    All these replicas are removed at once, rather than one by one. While any replica differs from the leader, uploads
+    to tiered storage are paused, and the leader's local log cannot shrink. A replica that was added again during that
+    time would have to copy the leader's whole local log, which may be too large.
     """
     name, replicas = work.name, work.before.replicas
     remaining = [each for each in work.plan.order if each not in work.discarded]

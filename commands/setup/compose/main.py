@@ -41,9 +41,10 @@ _CLIENTS: Final = "clients"
 class _ClientFolder(NamedTuple):
     path: Path
     client_path: Path
-    """The folder's path as the application sees it, after it is copied or mounted as the manual describes.
+    """The path at which the application will find this folder, after the user has copied or mounted it as the manual
+    describes.
 
-    This path is written into the settings of libraries that need the CA as a file path.
+    Some client libraries need the path of the CA file in their settings. That path is built from this one.
     """
     access: ClusterAccess
     file_mode: int = PRIVATE

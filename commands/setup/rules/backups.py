@@ -60,8 +60,8 @@ def select_running(keys: Sequence[ClusterKey], running: Sequence[ReportedBackup]
 
     The returned keys can name different backups, if some nodes have switched to a new backup and others have not.
 
-    If none of the keys matches, the function returns a copy of the newest key with the nodes' backup URL. But the
-    backup at that URL may need a secret or credentials that the key lacks. In that case, SetupError is raised.
+    If none of the keys matches, the result is a copy of the newest key in which the backup URL is replaced by the
+    nodes' URL. Raises SetupError instead if the backup at that URL may need a secret or credentials that the key lacks.
     """
     if matching := [key for key in keys if any(each.matches(key) for each in running)]:
         return matching
@@ -80,8 +80,8 @@ def select_running(keys: Sequence[ClusterKey], running: Sequence[ReportedBackup]
 def choose_backup(keys: Sequence[ClusterKey], read_state: Callable[[ClusterKey], StoreState]) -> ClusterKey:
     """Decides which of the backups named in the cluster keys is the current one.
 
-    Returns the key that has the newest credentials for that backup. In a tie between backups, the backup that comes
-    first in `keys` wins.
+    Returns a key that names this backup. If several keys name it, the key with the newest credentials is returned. If
+    the rules cannot decide between backups, the backup that comes first in `keys` wins.
     """
     candidates = []
     for backup in dict.fromkeys(each.backup for each in keys):

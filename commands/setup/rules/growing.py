@@ -112,7 +112,8 @@ def find_own_member(node: NodeSpec, cluster: Membership) -> Member:
 def check_same_retention(cluster: Membership) -> None:
     """Raises SetupError if the nodes' retention settings differ.
 
-    A new replica may become the leader, and the retention settings of its node then apply to all replicas.
+    Growing the cluster adds replicas on other nodes. If a new replica becomes the leader, its node's retention settings
+    decide which records all replicas keep. A node with a shorter retention would then delete records.
     """
     differences = find_differences({each.id: each.settings for each in cluster.serving})
     if deleting := [each for each in differences if each.key in _DELETING_KEYS]:

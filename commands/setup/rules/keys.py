@@ -41,8 +41,8 @@ def is_replaced_by(key: ClusterKey, other: ClusterKey) -> bool:
 def merge_keys(base: ClusterKey, others: Sequence[ClusterKey]) -> ClusterKey:
     """Returns the cluster key `base`, updated with the newest value of each alert receiver from the keys in `others`.
 
-    If a key in `others` has the same CA as `base`, the result also gets the higher of their revision numbers for the
-    CA.
+    The CA of `base` is kept. If a key in `others` has the same CA with a higher revision number, the result gets that
+    number.
     """
     for other in others:
         newer = {
@@ -76,8 +76,8 @@ def check_can_create_key(state: HostState) -> None:
     """Raises SetupError unless this host is fully set up, which `replace-key` needs in order to create a new cluster
     key.
 
-    The command changes the cluster's passwords, and then restarts this host's node first. So that node must be able to
-    start.
+    After `replace-key` has changed the cluster's passwords, this host's node is the first that it restarts. So that
+    node must be able to start.
     """
     if state is not HostState.SET_UP:
         raise SetupError(

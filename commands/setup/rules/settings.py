@@ -27,7 +27,8 @@ def adapt_settings(
 
     - A setting for any other listener is dropped.
     - A value that is an older release's default is replaced by the generated value.
-    - A missing setting gets the generated value, with a few exceptions that users may remove on purpose.
+    - A missing setting gets the generated value. Retention and durability settings stay missing, because the user may
+      have removed them on purpose.
     - If the other node was set up by hand, its security settings are dropped, and all generated values apply.
     """
     settings = {
@@ -64,9 +65,9 @@ def complete_old_file(present: Mapping[str, str], carried: ClusterSettings) -> d
 
 
 def select_common(nodes: Mapping[int, ClusterSettings]) -> dict[str, str | None]:
-    """Merges the settings of several nodes, and returns the settings that every node has.
+    """Merges the settings of several nodes, and leaves out the settings that only some of the nodes have.
 
-    Retention and durability settings are included even if only one node has them.
+    Retention and durability settings are the exception: they are included even if only one node has them.
     """
     return {
         name: value
