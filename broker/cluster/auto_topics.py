@@ -1,9 +1,12 @@
 """Automatic topic creation: for topics that clients ask about, and for the internal topics of coordinators and streams
 groups.
 
-One request goes to the controller, however many clients ask. The responses to these clients wait until the topic
-exists, because creation takes milliseconds while a client's retry takes up to a second. Internal topics always get the
-settings that their coordinators rely on, and topics declared in the cluster file get the declared settings.
+If several clients ask for the same missing topic, only one request goes to the controller. The broker delays its
+responses to these clients until the topic exists. That is faster than letting them retry: creation takes milliseconds,
+and a retry takes up to a second.
+
+Internal topics always get the settings that their coordinators rely on, and topics declared in the cluster file get the
+declared settings.
 
 Counterpart: AutoTopicCreationManager, which does not wait.
 """
@@ -60,8 +63,8 @@ def plan_internal_topic(name: str, config: NodeConfig, registered_brokers: int |
 
     By default, Kafka's internal topics need three brokers. Operators of smaller clusters lower
     `offsets.topic.replication.factor`, but often forget the other internal topics. On Kafka, transactions or share
-    groups then wait forever. Here such a topic gets the replication factor of the offsets topic, if its own replication
-    is not configured and there are too few brokers for the default.
+    groups then wait forever. Here an internal topic gets the replication factor of the offsets topic if two things are
+    true: its own replication is not configured, and there are too few brokers for its default.
 
     `registered_brokers` is the number of brokers, or None while it is unknown. It includes fenced brokers, so that an
     outage never lowers a replication factor.

@@ -1,9 +1,9 @@
 """The channel to the active controller, for the broker's own requests and for forwarded client requests.
 
-If the active controller is in this process, a request starts immediately, so the requests of a connection keep their
-order. Otherwise it goes to the known quorum leader. During an election, requests wait. An interrupted request is sent
-again, as in Kafka, although its first attempt may have succeeded. When the leader changes, the channel stops waiting
-for responses from the old one.
+If the active controller is in this process, it gets each request immediately, so the requests of a connection keep
+their order. If it is on another node, the channel sends the request to the quorum leader that this node knows. During
+an election, requests wait. When the leader changes, the channel stops waiting for responses from the old leader. A
+request that got no response is sent again, as in Kafka, although its first attempt may have succeeded.
 
 Client requests go in an envelope with the client's principal. The broker's own requests need no envelope, because the
 connection identifies the broker. Counterpart: NodeToControllerChannelManager, RaftControllerNodeProvider,
@@ -72,8 +72,8 @@ class ControllerChannel(Protocol):
     def send(
         self, request: Message, version: int | None = None, *, timeout_s: float | None = None
     ) -> asyncio.Future[Message]:
-        """Sends a request to the active controller. Pass `version` if the response depends on the request's version.
-        None means the newest version.
+        """Sends a request to the active controller. `version` is the API version of the request, and defaults to the
+        newest. Set it if the response depends on the version.
 
         The future fails with REQUEST_TIMED_OUT if no active controller was found in time, or if the controller did not
         answer. In the latter case the request may still succeed.

@@ -1,9 +1,11 @@
-"""Connections to a remote active controller, one per purpose. Responses arrive in order, so heartbeats, ISR changes and
-client requests each have their own connection and cannot delay one another.
+"""Connections to an active controller on another node. Heartbeats, ISR changes and forwarded client requests each have
+their own connection. On a shared connection they could delay one another, because responses arrive in order.
 
-All connections go to the same node, and are replaced after a leader change. Client requests go in an Envelope, and
-their responses are returned unchanged; errors in the broker's own requests raise ApiError. Counterpart:
-NodeToControllerChannelManager (also one per purpose), ForwardingManager (KIP-590).
+All connections go to the same node, and are replaced when the quorum leader changes. A client's request is sent in an
+Envelope, and its response is returned unchanged, even with an error code. For the broker's own requests, an error code
+raises ApiError.
+
+Counterpart: NodeToControllerChannelManager (also one per purpose), ForwardingManager (KIP-590).
 """
 
 from __future__ import annotations

@@ -59,8 +59,8 @@ class DirectoryAssignments:
     async def finish(self) -> None:
         """Sends all pending directory assignments to the controller now, at shutdown.
 
-        The assignments cannot wait for the broker's next start, because a replica's log directory may be missing by
-        then.
+        If they were put off until the next start, a log directory might have disappeared by then. The controller would
+        then never learn which replicas were in that directory.
         """
         self.close()
         while self._is_supported and self._pending and await self._send(self._next_batch()):

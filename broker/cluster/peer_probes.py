@@ -2,8 +2,10 @@
 
 A probe opens a new connection and closes it without sending anything. An existing connection would prove nothing,
 because a new firewall rule often leaves existing connections open. No login is attempted. The peer's kernel accepts the
-connection, so the probe succeeds even if the peer's process is too busy to respond. Only brokers that ignore such
-connections are probed (`broker/network/server/probe_filter.py`): never Apache Kafka's, nor those of older releases.
+connection, so the probe succeeds even if the peer's process is too busy to respond.
+
+A broker is probed only if it keeps probes out of its metrics, limits and log (`broker/network/server/probe_filter.py`).
+Apache Kafka brokers and older releases do not, so they are never probed.
 """
 
 from __future__ import annotations
@@ -35,9 +37,10 @@ UNROUTED_INTERVAL_S: Final = 30.0
 """The time between connection attempts (probes) to another broker's client listener, if no attempt has ever
 succeeded."""
 RECENT_FAILURE_S: Final = 15.0
-"""How long after a failed probe this broker still reports the listener as having failed recently.
+"""How long after a failed probe this broker's health report still says that the listener has failed recently.
 
-After a fault is fixed, this leaves all brokers enough time to probe again and report their results.
+Brokers notice the repair of a listener at different times. This period is long enough for all of them to probe the
+listener again and report the result.
 """
 PEERS_MAX: Final = 4
 """The maximum number of machines whose listeners a broker tests with connection attempts. The limit keeps the cost from
@@ -122,10 +125,10 @@ class PeerProbes:
         self._clock = clock
         self._states: dict[Target, _ProbeState] = {}
         self._reached: set[Target] = set()
-        """The listeners that a probe has reached at least once.
+        """The listeners that a probe has reached at least once. A failed probe of such a listener counts as a fault.
 
-        An entry survives a restart of its broker. So if the port is blocked after the restart, that still counts as a
-        fault.
+        A listener stays in this set when its broker restarts, so that a port that is blocked after the restart is
+        noticed.
         """
 
     def update(self, cluster: ClusterImage, targets: list[Target]) -> None:
@@ -183,8 +186,8 @@ class PeerProbes:
             yield ListenerHealth(node, name, role, host, port, failing_ms, target in self._reached, is_recent)
 
     def find_closed_peers(self) -> set[int]:
-        """Returns the ids of the brokers that consumers may be unable to connect to. This is judged only by this
-        broker's latest attempts to connect to their listeners."""
+        """Returns the ids of the brokers that consumers may be unable to connect to. These are the brokers with a
+        listener that failed this broker's latest probe. The probes of other brokers are not considered."""
         listeners = tuple(self.describe(0.0))
         lost_by_all = find_listeners_lost_by_all([HealthReport(listeners=listeners)])
         return {

@@ -6,10 +6,12 @@
     PENDING_CONTROLLED_SHUTDOWN    asked to leave; the controller moves its leaderships, then lets it go
     SHUTTING_DOWN    nothing more is sent
 
-State is reported in heartbeats, one at a time: immediately after an event (registered, caught up, ready, a directory
-failed or filled up, shutdown), else every `broker.heartbeat.interval.ms`. Startup has no fixed delays. A heartbeat may
-carry reports on the broker's logs and health. A report that cannot be built, encoded or decoded is left out, and the
-heartbeat goes ahead without it.
+The broker reports its state in heartbeats, with at most one in flight. It sends one every
+`broker.heartbeat.interval.ms`. It also sends one at once when it has registered, caught up or become ready, when a
+directory fails or fills up, and at shutdown. So startup has no fixed delays.
+
+A heartbeat may also carry reports on the broker's logs and health. A report that cannot be built, encoded or decoded is
+left out, and the heartbeat goes ahead without it.
 
 Counterpart: BrokerLifecycleManager, ControllerRegistrationManager (KIP-631, KIP-858, KIP-919).
 """
@@ -222,10 +224,10 @@ class BrokerLifecycle:
                 self._wake.set()
 
     async def controlled_shutdown(self, timeout_s: float, nobody_left: asyncio.Future[None] | None = None) -> None:
-        """Performs a controlled shutdown.
+        """Asks the controller to move this broker's leaderships away, and waits for its permission to stop.
 
-        Stops waiting for the controller after `timeout_s`, or when the future `nobody_left` is done. That future
-        signals that no node is left to take over the leaderships.
+        The wait also ends after `timeout_s`, or when the future `nobody_left` is done. That future signals that the
+        other controllers have stopped, so the leaderships can no longer be moved.
         """
         if self._state is BrokerState.RUNNING:
             self._state = BrokerState.PENDING_CONTROLLED_SHUTDOWN
@@ -294,7 +296,8 @@ class BrokerLifecycle:
         """Handles STALE_BROKER_EPOCH, which means that this broker was unregistered or replaced by another process.
 
         A broker in controlled shutdown then stops, because it has nothing left to hand over. A starting broker
-        registers again, because its first registration may have gone to another quorum (raft/second_quorum.py).
+        registers again. Its first registration may have gone to a second quorum, which a voter with an empty disk can
+        form by mistake (raft/second_quorum.py).
         """
         if self._state is BrokerState.STARTING:
             self._is_registered = False
@@ -303,7 +306,8 @@ class BrokerLifecycle:
             self._state = BrokerState.SHUTTING_DOWN
 
     def _maybe_stop_without_controller(self, error: ApiError) -> None:
-        """Lets a broker stop without a controlled shutdown, after several heartbeats have found no controller.
+        """Lets a broker that is shutting down stop without the controller's permission, once several of its heartbeats
+        have found no controller.
 
         This happens to the last nodes when a whole cluster is stopped.
         """
@@ -441,8 +445,8 @@ class BrokerLifecycle:
 class ReplacementCheck:
     """A metadata publisher that stops a running broker once another machine has registered with the same broker id.
 
-    That can happen during a long network partition. This publisher runs first. Otherwise the other publishers would
-    treat the new machine's partitions and roles as this node's.
+    That can happen during a long network partition. The metadata then assigns this broker id's partitions and roles to
+    the other machine. This publisher runs first, so that no other publisher acts on these assignments here.
     """
 
     def __init__(self, identity: BrokerIdentity) -> None:

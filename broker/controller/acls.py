@@ -30,8 +30,8 @@ _OPERATIONS: Final = frozenset(Operation) - {Operation.ANY}
 _PERMISSIONS: Final = frozenset({Permission.DENY, Permission.ALLOW})
 
 WIDE_MAX: Final = 20
-"""The maximum number of filters in a DeleteAcls request that name neither a resource nor a user. Each such filter needs
-a scan of all ACLs."""
+"""The maximum number of wide filters in one DeleteAcls request. A filter is wide if it names neither a resource nor a
+user, and so needs a scan of all ACLs."""
 
 
 def create_acls(

@@ -1,7 +1,8 @@
 """Authorizes the individual topics and configuration resources of a controller request.
 
-Each function returns the request without the denied resources, and a function that adds their errors to the response.
-Validating the request is left to the controller, regardless of the sender. Counterpart: ControllerApis.
+Each function returns two things: the request without the denied resources, and a function that adds their errors to the
+response. This module only checks permissions. The controller validates the request afterwards, whoever has sent it.
+Counterpart: ControllerApis.
 """
 
 from __future__ import annotations

@@ -1,8 +1,12 @@
 """Broker sessions on the active controller: registration, heartbeats, and fencing when a session expires.
 
-Sessions are kept only in memory, and each new active controller starts them afresh. Changes to a broker's state are
-recorded in the log. Reports of full disks are kept only in memory too. Every heartbeat repeats them, and brokers send a
-heartbeat as soon as the controller changes. Counterpart: the broker part of QuorumController, ClusterControlManager.
+A change of a broker's state, such as fencing, is recorded in the metadata log. Two things are kept only in memory:
+
+- The sessions. A new active controller starts them afresh.
+- The brokers' reports of full disks. A new controller gets them quickly, because every heartbeat repeats them, and
+  brokers send a heartbeat as soon as the controller changes.
+
+Counterpart: the broker part of QuorumController, ClusterControlManager.
 """
 
 from __future__ import annotations
@@ -201,8 +205,10 @@ class BrokerSessions:
             self.full_directories.pop(broker_id, None)
 
     def _move_leaders_off_full_disks(self, broker_id: int) -> Steps[None]:
-        """Moves the leaderships on the broker's full disks to other replicas. Runs after each heartbeat rather than
-        only once, because there may be more to move later: new topics are created, and other replicas catch up.
+        """Moves the leadership of each partition on the broker's full disks to another replica.
+
+        This runs after every heartbeat, because one run may not be enough. For example, a new topic may be created
+        later, or a follower may catch up and become able to lead.
         """
         records = yield from leadership.full_disk_records(self._controller.view, broker_id)
         if records:

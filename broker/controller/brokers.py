@@ -242,7 +242,7 @@ def _previous_incarnation_records(
 def _is_of_restore(registration: BrokerRegistration) -> bool:
     """Whether this registration was written by `barnabas restore` rather than by a running broker.
 
-    A broker that takes over such a registration does not necessarily have the restored data. The operator may have
+    The next broker that registers with this id should have the restored data, but may not. The operator may have
     formatted an empty voter with the same directory id. Only a clean shutdown file proves that the broker has the data.
     """
     return not registration.listeners

@@ -1,13 +1,15 @@
-"""Tracks the replicas whose logs are compared when a partition has no eligible leader. The longest log wins that
-election.
+"""Tracks the candidates for leading a partition that has no eligible leader. The controller compares the candidates'
+logs, and elects the candidate with the longest log.
 
 When a replica restarts after an unclean shutdown, Kafka drops it from the eligible leader replicas. In Barnabas the
 replica becomes a *candidate* instead, and stays one until the partition acknowledges another record.
 
-Each candidate is stored with a broker epoch. Its log counts as intact only while that epoch equals the broker's current
-epoch. Every restart gives the broker a new epoch, and the controller updates the stored epoch only if the log has
-survived the restart intact. This is also safe if a controller that does not track candidates handles the restart: the
-stored epoch then stays old, and the log no longer counts as intact.
+The controller also needs to know whether a candidate's log is still intact. So it stores a broker epoch with each
+candidate, and the log counts as intact only while the broker still has that epoch. Every restart gives the broker a new
+epoch. If the log has survived the restart intact, the controller stores the new epoch.
+
+A controller that does not track candidates may handle a restart too. That is safe: the stored epoch stays old, so the
+log no longer counts as intact.
 """
 
 from __future__ import annotations
@@ -29,8 +31,8 @@ class Restart(NamedTuple):
     had_log_recovery: bool
     """Whether the broker's previous process ran a release that reports the state of its logs after a crash.
 
-    This is False for Apache Kafka and older Barnabas releases. These leave no proof that a log is intact, so Kafka's
-    election rules apply to the logs that they wrote.
+    This is False if that process ran Apache Kafka or an older Barnabas release. Neither leaves proof that a log is
+    intact, so Kafka's election rules apply to the broker's logs.
     """
 
     def has_kept(self, topic_id: Uuid, partition: int) -> bool:

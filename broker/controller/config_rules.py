@@ -57,11 +57,11 @@ class NodeConfigRules:
 
     @staticmethod
     def is_known(resource_type: int, key: str) -> bool:
-        """Whether this release knows a configuration key from the metadata log. For a broker, every key counts as
-        known.
+        """Whether this release knows a configuration key that is stored in the metadata log. The result is always True
+        if the resource is a broker.
 
-        Another release may have left unknown keys on a topic or group. Such keys are ignored, because validating them
-        would make every later change of that topic or group fail. Counterpart: KafkaConfigSchema.
+        Another release may have left unknown keys on a topic or group. Validation skips these keys. Otherwise it would
+        reject every later change to the settings of that topic or group. Counterpart: KafkaConfigSchema.
         """
         if resource_type == ResourceType.BROKER:
             return True
@@ -85,12 +85,12 @@ class NodeConfigRules:
     def inherited_value(
         self, resource: ConfigResource, key: str, broker: Mapping[str, str], cluster: Mapping[str, str]
     ) -> str | None:
-        """Returns the value that a topic or broker inherits if it does not set `key` itself. None means the built-in
-        default.
+        """Returns the value that a topic or broker inherits if it does not set `key` itself. Returns None if only the
+        built-in default applies.
 
-        The value may come from a properties file, but the controller can read only its own node's file. For another
-        broker, the result therefore ignores that broker's file. If an APPEND or SUBTRACT needs a list from the file,
-        the broker computes the new list itself before it forwards the request
+        The value may come from a properties file, but the controller can read only its own node's file. So a value in
+        another broker's file is missed. That matters if an APPEND or SUBTRACT changes a list from that file. In that
+        case the other broker computes the new list itself, before it forwards the request
         (`broker/api/handlers/incremental_alter_configs.py`).
         """
         if resource.type == ResourceType.TOPIC:
@@ -115,8 +115,8 @@ class NodeConfigRules:
     ) -> list[EffectiveConfig]:
         """Returns every topic setting with its effective value and its source.
 
-        The source is the level (such as topic or cluster) at which the key or any of its synonyms was set.
-        DescribeConfigs determines the source differently.
+        The source says where the value was set, for example on the topic or as a cluster default. Setting a synonym of
+        the key counts as setting the key. The source can differ from the one that DescribeConfigs reports.
         """
         config_layers = self._layers_with(cluster, broker)
         key = tuple(sorted(topic.items()))
@@ -152,8 +152,8 @@ class NodeConfigRules:
     def _layers_with(self, cluster: Mapping[str, str], broker: Mapping[str, str]) -> ConfigLayers:
         """Returns this node's configuration with the dynamic `cluster` and `broker` settings applied on top.
 
-        Only the settings that affect topics are applied. The reason is that `broker` may hold another broker's
-        settings, and the rest of those could conflict with this node's properties file.
+        Only the settings that affect topics are applied. `broker` may belong to another broker, whose remaining
+        settings could conflict with this node's properties file.
         """
         # This is called for each partition and rarely changes, so the last result is cached.
         if self._asked != (cluster, broker):
@@ -188,10 +188,10 @@ def _of_topics(settings: Mapping[str, str]) -> dict[str, str]:
 
 
 def _check_broker(config: Mapping[str, str], old_config: Mapping[str, str], *, is_cluster_default: bool) -> None:
-    """Validates each changed key of a broker's configuration on its own. Only the target broker can validate the keys
-    together.
+    """Validates the changed keys of a broker's configuration, one key at a time. Whether the keys fit together is not
+    checked here, because only that broker can tell.
 
-    Unchanged keys are not checked. Otherwise a key stored by another release could make every later change fail.
+    Unchanged keys are skipped. Otherwise a key that another release has stored could make every later change fail.
     """
     for name, text in config.items():
         if text != old_config.get(name):

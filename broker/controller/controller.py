@@ -3,12 +3,16 @@
     request -> pure function (speculative image) -> records + response
             -> replayed into the speculative image -> appended -> committed, and published on this node -> answered
 
-The speculative image is the committed one plus everything that this controller has appended, so concurrent requests see
-each other's effects. Requests are processed one at a time, in steps that yield to the event loop (event_queue.py). A
-controller becomes active once the loader has applied all earlier commits. When it loses leadership, it first drops the
-speculative image and fails pending requests with NOT_CONTROLLER. A standby has no state of its own: it starts from the
-loader's image. A response waits until its records are published, not merely committed, so that the client can see the
-change on this node.
+The speculative image is the committed metadata plus the uncommitted records that this controller has appended. So each
+request sees the effects of earlier requests, even before they are committed. Requests are processed one at a time, in
+steps that yield to the event loop (event_queue.py).
+
+A response waits until its records are committed and also published, which means that this node's components have
+applied them. The client can then see its change on this node.
+
+A standby controller has no state of its own. After it is elected, it waits until the metadata loader has applied all
+earlier commits, and becomes active with the loader's image. When it loses the leadership, it drops the speculative
+image, and fails the pending requests with NOT_CONTROLLER.
 
 Broker liveness is in broker_sessions.py, and background work in periodic_tasks.py.
 
@@ -343,8 +347,8 @@ class Controller:
     def _last_deferred_offset(self) -> int:
         """Returns the log offset that must be committed before the newest pending response can be sent.
 
-        Returns -1 if no response is pending. The response to a read-only request waits for this offset too, because the
-        request has seen the uncommitted changes.
+        Returns -1 if no response is pending. The response to a read-only request must wait for this offset too, because
+        that response may show changes that are not committed yet.
         """
         return self._deferred[-1].offset if self._deferred else -1
 

@@ -120,8 +120,9 @@ def remove_expired_tokens(view: ControllerView, now_ms: int) -> ControllerResult
 def revoke_tokens(view: ControllerView, principals: Set[str]) -> list[VersionedRecord]:
     """Returns records that remove the delegation tokens which these users own or have requested.
 
-    If one of the users is a super user, all tokens in the cluster are removed, because a super user could read the HMAC
-    of every token.
+    The caller passes the users whose passwords are being deleted or replaced. If one of them is a super user, all
+    tokens in the cluster are removed. A super user may have read the HMAC of any token, and the HMAC is the token's
+    password.
     """
     has_super_user = not principals.isdisjoint(view.settings.super_users)
     records: list[VersionedRecord] = [

@@ -1,13 +1,14 @@
 """Keeps the eligible leader replicas (ELR) correct when min.insync.replicas or the ELR feature changes.
 
-A leader acknowledges no records while its ISR is smaller than min.insync.replicas. If a replica leaves the ISR and the
-ISR is then that small, the replica misses no acknowledged record. That makes it eligible to lead.
+A leader acknowledges no records while its ISR is smaller than min.insync.replicas. Suppose that a replica leaves the
+ISR, and the ISR is now smaller than this minimum. The replica then misses no acknowledged record, so it is still
+eligible to lead.
 
 This reasoning holds only if the controller and the leader use the same minimum. So with the ELR feature, the minimum is
 part of the cluster's metadata. A broker ignores the value in its own properties file, and warns if that value differs.
 
 When the minimum changes, Apache Kafka empties all ELRs. A partition whose replicas are all down then has no replica
-left to elect. Here an ELR is kept for as long as it is correct.
+left to elect. Barnabas keeps a partition's ELR as long as its replicas are known to have all acknowledged records.
 
 New clusters have the ELR feature, and `barnabas cluster upgrade` enables it in older ones.
 """
@@ -44,8 +45,8 @@ def add_min_isr_changes(view: ControllerView, result: ControllerResult[Response]
     - The partition epoch is bumped if the minimum rises. The leader then cannot change the ISR until it has read the
       new minimum.
 
-    The ELRs are cleared before the records of `result`, and the epochs are bumped after them. This order is safe even
-    if the records are split into several batches.
+    The new list of records first clears the ELRs, then has the records of `result`, and finally bumps the epochs. This
+    order is safe even if the list is split into several batches.
     """
     if not any(_affects_min_isr(record) for record, _ in result.records):
         return result

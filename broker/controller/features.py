@@ -1,8 +1,9 @@
 """Handles UpdateFeatures, which changes finalized feature levels. A request changes either all of its features or none.
 
-A level must be supported by this controller, by every registered broker and by every other controller. kraft.version is
-stored by Raft, not in a metadata record. So for kraft.version, this module only tells its caller the new level. It also
-returns a NoOpRecord, so that the response has a log offset to wait for.
+A level must be supported by this controller, by every registered broker and by every other controller.
+
+kraft.version is special, because Raft stores it and no metadata record does. This module only tells its caller the new
+level of kraft.version. It also returns a NoOpRecord, because the response is sent when a record is committed.
 
 Counterpart: FeatureControlManager (KIP-584, KIP-778, KIP-1022).
 """

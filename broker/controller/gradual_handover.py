@@ -24,10 +24,8 @@ from broker.metadata.image_records import VersionedRecord
 from broker.metadata.partitions import PartitionRegistration
 
 HANDOVER_MAX_S: Final = 3.0
-"""The maximum time that a stopping broker spends on moving its leaderships away a few at a time. A broker with many
-leaderships moves more of them at once to stay within this time, because a service manager limits how long a shutdown
-may take.
-"""
+"""The maximum time that a stopping broker spends on moving its leaderships away gradually. A service manager limits how
+long a shutdown may take. So a broker with many leaderships moves them faster, to finish within this time."""
 
 
 class _Schedule(NamedTuple):

@@ -1,8 +1,10 @@
 """Collects the brokers' health reports on the active controller, and acts when `impairment.py` finds a broker impaired.
 
-A broker is impaired if it sends heartbeats, but its disk hangs or a firewall blocks it. It hands over its leaderships,
-and is *demoted* until it has been healthy for some minutes: elections choose it only if no other replica can lead. All
-of this is kept only in memory, so a new controller starts from fresh reports.
+A broker is impaired if it sends heartbeats, but its disk hangs or a firewall blocks it. The controller moves such a
+broker's leaderships to other replicas, and marks the broker as *demoted*. Elections choose a demoted broker only if no
+other replica can lead. The mark is removed once the broker has been healthy for some minutes.
+
+Reports and marks are kept only in memory, so a new controller starts from fresh reports.
 """
 
 from __future__ import annotations
@@ -29,11 +31,10 @@ logger = logging.getLogger(__name__)
 
 DEMOTION_S: Final = 180.0
 RESIGN_INTERVAL_S: Final = 60.0
-"""The minimum time between two resignations of a controller whose machine is impaired (by a hung disk or a blocked
-port).
+"""The minimum time before a controller resigns a second time because its own machine is impaired.
 
-If the controller is elected again within this time, it stays active. It then moves the partition leaderships off the
-impaired broker itself.
+An active controller normally resigns if its machine has a hung disk or a blocked port. If it is elected again within
+this time, it stays active, and moves the partition leaderships off its machine's broker itself.
 """
 VERDICTS_PER_ROUND: Final = 3
 """How many times per heartbeat round the controller evaluates the brokers' health reports. In one round, each broker

@@ -4,8 +4,9 @@ A broker is declared impaired only if two conditions hold:
 
 - Every active broker sends health reports. Apache Kafka brokers and older releases send none, so a cluster with such a
   broker never has an impaired one.
-- All faults in the reports point to the same machine. As an exception, a client port that is unreachable on every
-  broker is ignored. Otherwise that port would keep a real fault of one machine from being detected.
+- All faults in the reports point to the same machine. A client port that is unreachable on every broker does not count
+  as a fault. If it counted, the faults would always point to all machines, and a real fault of one machine would be
+  missed.
 
 This module does no I/O; `impaired_brokers.py` acts on its result.
 
@@ -33,8 +34,10 @@ SLOWER_FACTOR: Final = 10
 Without this comparison, a cluster in which all disks are overloaded would seem to have a fault.
 """
 WITNESSES_MIN: Final = 2
-"""The minimum number of failed connection probes between brokers before a broker is declared impaired. If only one
-probe fails, the fault may be at either end of the connection."""
+"""The minimum number of connection probes that must fail before a broker is declared impaired.
+
+If only the probe from broker A to broker B fails, the fault may be at A or at B.
+"""
 _NEEDED_BY_LEADERS: Final = (ListenerRole.REPLICATION, ListenerRole.CLIENTS)
 
 Reports = Mapping[int, HealthReport]
@@ -129,8 +132,9 @@ class Evidence:
     def _judge_outgoing(self, node: int, ignored: Collection[Machine] = ()) -> Impairment | None:
         """Returns an impairment if the broker `node` cannot connect to any other broker, and otherwise None.
 
-        Other machines must be able to reach the same listeners, which shows that the fault is at `node`. A broker with
-        this fault can neither replicate from leaders nor complete the transactions that it coordinates.
+        The fault must be at `node`, not at the other brokers. So probes from other machines must have reached every
+        listener that `node` fails to reach. A broker with this fault can neither replicate from leaders nor complete
+        the transactions that it coordinates.
         """
         probes = self._list_outgoing(node)
         if not self._are_all_unreachable(probes):

@@ -151,9 +151,9 @@ def reported_log_records(view: ControllerView, reports: LogReports) -> Steps[lis
 def full_disk_records(view: ControllerView, broker_id: int) -> Steps[list[VersionedRecord]]:
     """Returns records that move the leaderships on the broker's full disks to in-sync replicas with free space.
 
-    If enough replicas remain, the broker is also removed from the ISR, so that the new leader does not wait for the
-    broker. The wait could be long: if the broker's metadata log is on the full disk too, the broker cannot learn of the
-    new leader, and never fetches from it.
+    If enough replicas remain, the broker is also removed from the ISR. Otherwise the new leader would wait for this
+    broker to replicate each write, perhaps for long. For example, the broker's metadata log may be on the full disk
+    too. The broker then cannot learn who the new leader is, and never fetches from it.
     """
 
     def is_concerned(partition: PartitionRegistration) -> bool:
@@ -179,8 +179,10 @@ def impaired_broker_records(
     """Returns records that move an impaired broker's leaderships to replicas that can commit writes.
 
     If the broker cannot even replicate as a follower, it is also removed from each ISR that has enough other replicas.
-    This function adds these partitions to `left_isrs`, and the caller passes the same set again next time. If the
-    broker has meanwhile rejoined such an ISR as a follower, it evidently can replicate that partition, and stays.
+
+    `left_isrs` has the partitions from whose ISRs earlier calls have removed the broker, and this call adds to it. If
+    the broker has rejoined one of these ISRs as a follower, it evidently can replicate that partition, and is not
+    removed again.
 
     `others` are the other impaired brokers on the same machine, which must not become leaders.
     """

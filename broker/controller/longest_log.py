@@ -58,12 +58,13 @@ class ElectionState(NamedTuple):
     intact: Collection[int]
     """The replicas in `members` that provably still have all acknowledged records."""
     fallback: int | None
-    """The broker id of the partition's last leader, which is the fallback for an unclean election.
+    """The broker id of the partition's last leader, or None.
 
-    If other replicas do not return in time, the election goes ahead once this broker has reported where its log ends.
+    An election of the longest log waits for the replicas to report where their logs end. If some do not report in time,
+    an unclean election may go ahead without them, provided that the last leader has reported.
 
-    The value is None if an eligible leader replica stopped before the leader did. In that case the eligible replica may
-    still have records that the leader lost in its crash.
+    The value is None if an eligible leader replica stopped before the leader did. That replica may still have records
+    that the leader lost in its crash, so the leader's report is not enough.
     """
     waited_s: float
 
@@ -125,8 +126,8 @@ def _is_replaceable(broker_id: int, state: ElectionState) -> bool:
     That other replica must be a former ISR or ELR member, have no such gap, and have a log that is at least as
     complete.
 
-    Compaction leaves gaps too, but only among old records. An in-sync replica's log always reaches beyond them, so they
-    are not mistaken for damage.
+    Compaction also leaves gaps in the offsets, but only among old records. The log of an in-sync replica ends with
+    newer records, so these gaps are not mistaken for damage.
     """
     report = state.reports[broker_id]
     if report.suspect_end == UNKNOWN:
@@ -158,8 +159,8 @@ def _log_end(report: LogReport, reports: Collection[LogReport]) -> tuple[int, in
     """Returns (last leader epoch, end offset) of a reported log, as the key for finding the longest log.
 
     Logs are compared by epoch first. But if retention has deleted all records of a log, the log has no last epoch, and
-    would lose against logs that end earlier. So an empty log borrows an epoch: the highest one among the logs in
-    `reports` that end at or before its own end offset.
+    would lose against logs that end earlier. So an empty log borrows an epoch from `reports`. Among the logs that do
+    not end later than the empty log, it takes the highest last epoch.
     """
     if report.last_epoch != UNKNOWN:
         return report.last_epoch, report.end_offset

@@ -162,8 +162,9 @@ class PartitionChange:
         - The partition is leaderless, and its stored ISR lists replicas only because it must not be empty
           (`_is_isr_stale`).
         - The ISR is shrinking, and all its remaining brokers may be dead too. For example, several brokers fail at
-          once, and are fenced one by one. If the last of them stayed in the ISR alone, it would seem able to
-          acknowledge more records. The partition would then have to wait until that broker came back.
+          once, and are fenced one by one. Suppose that the last of them stayed in the ISR alone. The controller would
+          have to assume that this broker has acknowledged records that the others lack. The partition would then have
+          no leader until this broker came back.
         """
         if self._is_isr_stale:
             self.isr = ()
@@ -459,8 +460,9 @@ def completed_reassignment(
     """Returns the (replicas, ISR) that a partition has once its reassignment is complete, or None if the reassignment
     cannot complete yet.
 
-    All added replicas must be in sync. If the replication factor decreases, all remaining replicas must be in sync too,
-    so that completing the reassignment does not shrink the ISR further than necessary.
+    All added replicas must be in sync. If the replication factor decreases, the replicas that stay must be in sync too.
+    For example, [1, 2, 3] is reduced to [1, 2] only when both 1 and 2 are in sync. Otherwise removing 3 could leave an
+    ISR with one replica.
     """
     if not removing and not adding:
         return None

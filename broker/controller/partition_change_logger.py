@@ -41,10 +41,11 @@ class _ChangeCategory:
     """Logs the first partition changes of one kind in each period, and counts the rest for a summary line."""
 
     def __init__(self, summary: str, group: str, level: int = logging.INFO) -> None:
-        """Creates a category of partition changes.
+        """Creates a category of partition changes. Changes beyond the limit on log lines are reported in one summary
+        line.
 
-        `summary` and `group` are format strings for the summary line. `summary` receives the total number of changes.
-        `group` describes one group of similar changes, and receives the values that they share.
+        The summary line is built from two format strings. `summary` is formatted with the total number of changes.
+        `group` is formatted once for each group of similar changes, with the values that these changes share.
         """
         self._summary = summary
         self._group = group
@@ -56,8 +57,8 @@ class _ChangeCategory:
         """Logs one partition change. Once this period's limit on log lines has been reached, the change is only counted
         for the summary line.
 
-        `line` is a format string for `values`, which begin with the topic and the partition. Counted changes are
-        grouped by the remaining values.
+        `line` is a format string for `values`, which begin with the topic and the partition. The summary line groups
+        together the changes whose other values are equal.
         """
         if self._lines < LINES_MAX:
             self._lines += 1
@@ -202,7 +203,7 @@ def _was_in_sync(before: PartitionRegistration, record: PartitionChangeRecord) -
 
     That is so if the new leader was in the ISR or ELR before. It is also so if the record completes a reassignment:
     such a record can add a caught-up replica to the ISR and elect it in one step. A record that cancels a reassignment
-    gives no such guarantee, because no leader has confirmed the ISR in that record.
+    is different. It may put a replica into the ISR although no leader has confirmed that the replica is in sync.
     """
     if record.leader in before.isr or record.leader in before.elr:
         return True

@@ -91,8 +91,8 @@ class PeriodicTasks:
         )
 
     def schedule(self) -> None:
-        """Sets the timer for the next due task. A timer that is already set is replaced only if it would fire too late,
-        because firing early is harmless."""
+        """Sets the timer for the next task that is due. If the timer is already set for an earlier time, it is left
+        alone, because firing early is harmless."""
         due_s = self._due_s()
         if self._is_running or due_s == math.inf or (self._timer is not None and self._timer_due_s <= due_s):
             return

@@ -7,19 +7,21 @@ that assignments do not repeat, the racks and brokers are shuffled after every N
 unfenced brokers.
 
 The brokers of one machine (`common/machines.py`) fail together. So machines take turns within a rack. A machine gets a
-second replica of a partition only if every other machine has one. Machines that are down count too, because an
-assignment outlasts a restart. If each machine has one broker, and either all or no brokers have a rack, replicas are
-placed as by Apache Kafka.
+second replica of a partition only if every other machine has one. Machines that are down are included in this rule,
+because an assignment lasts much longer than a restart. If each machine has one broker, and either all or no brokers
+have a rack, replicas are placed as by Apache Kafka.
 
 Some brokers are avoided:
 
 - A fenced broker gets replicas only if there are too few unfenced brokers. It is never the first replica, which is the
   preferred leader.
 - A broker whose directories are all cordoned gets no replicas.
-- A broker that is shutting down gets no replicas either. But if the cluster enforces a minimum number of replicas, that
-  could make topic creation fail during a restart. In such a cluster, the broker is treated as fenced instead.
-- A broker with full disks gets no replicas, as long as the other brokers cover enough racks and machines. If they do
-  not, it gets its usual share, because an assignment outlasts a full disk. It is still not made a preferred leader.
+- A broker that is shutting down gets no replicas either. There is an exception if the cluster enforces a minimum number
+  of replicas. Leaving the broker out could then make topic creation fail during a restart, so it is treated like a
+  fenced broker.
+- A broker with full disks gets no replicas, as long as the other brokers cover enough racks and machines. Otherwise it
+  gets its usual share of replicas, because an assignment lasts much longer than a disk stays full. Even then, it is not
+  made a preferred leader.
 
 Counterpart: StripedReplicaPlacer.
 """
@@ -162,8 +164,8 @@ class _Broker(NamedTuple):
 
 
 class _Brokers:
-    """A circular list of brokers for round-robin placement, ordered so that their machines alternate. In each round of
-    placement, the search starts one broker further on."""
+    """A circular list of brokers for round-robin placement. Neighbours in the list are on different machines where
+    possible. Each round of placement starts its search for a broker one position later than the previous round."""
 
     def __init__(self, brokers: list[_Broker], random: Random) -> None:
         self._ring = _interleave_machines(sorted(brokers, key=lambda broker: broker.id))

@@ -1,12 +1,14 @@
-"""Reassignments, which move partitions to other brokers. They are begun, cancelled and listed here, and complete
-with an ISR change.
+"""Begins, cancels and lists reassignments, which move partitions to other brokers. A reassignment completes elsewhere,
+as part of an ISR change.
 
-While a reassignment lasts, the partition has its target replicas followed by those to be removed, and records which
-are being added and removed. Counterpart: the reassignment parts of ReplicationControlManager (KIP-455, KIP-860).
+During a reassignment, the partition's replica list has the target replicas first, and then the replicas to be removed.
+The partition's metadata also says which replicas are being added and which are being removed.
 
-When a reassignment ends, its replication throttle is removed, even if no tool waits for it. This applies only to lists
-of throttled replicas that are marked for automatic removal, so a throttle that a user has set stays. Apache Kafka
-leaves all of this to its reassignment tool.
+When a reassignment ends, the controller removes its replication throttle, so no tool has to wait for the end. The
+controller removes only lists of throttled replicas that are marked for automatic removal. A throttle that a user has
+set has no such mark, and stays. In Apache Kafka, only the reassignment tool removes throttles.
+
+Counterpart: the reassignment parts of ReplicationControlManager (KIP-455, KIP-860).
 """
 
 from __future__ import annotations

@@ -1,11 +1,12 @@
 """Prevents a replaced machine from registering again with its old broker id.
 
-Suppose that a broker's machine is replaced, and the old machine is later switched on again. It could register whenever
-the new machine restarts. It would then serve its outdated logs, and lock the new machine out. Apache Kafka allows that.
+Suppose that a broker's machine is replaced, and the old machine is later switched on again. While the new machine is
+restarting, the old machine could register in its place. The old machine would then serve its outdated logs, and the new
+machine could no longer register. Apache Kafka allows that.
 
-Here the controller recognizes a replacement, because the broker registers with none of its previous log directories. It
-lists the previous directories in the new registration, and rejects any process that tries to register with them. The
-list is kept until the broker is unregistered.
+Here the controller notices a replacement when a broker registers with none of its previous log directories. The
+controller stores a list of the previous directories in the new registration, and rejects any process that tries to
+register with them. The list is kept until the broker is unregistered.
 """
 
 from __future__ import annotations

@@ -35,9 +35,8 @@ HANDLED_BY_RAFT: Final = frozenset({apis.DESCRIBE_QUORUM, apis.ADD_RAFT_VOTER, a
 CHANGES_OF_ACLS: Final = frozenset({apis.CREATE_ACLS, apis.DELETE_ACLS})
 """The APIs that change ACLs. A node without an authorizer rejects them."""
 _CHARGED: Final[dict[int | None, int]] = {apis.CREATE_TOPICS: 6, apis.DELETE_TOPICS: 5, apis.CREATE_PARTITIONS: 3}
-"""The APIs that count against the controller mutation quota, by API key. Each value is the first request version that
-is rejected when the quota is exceeded. Requests of older versions are throttled instead.
-"""
+"""The APIs that count against the controller mutation quota. Maps each API key to a request version. If the quota is
+exceeded, requests of this version or newer are rejected. Requests of older versions are throttled instead."""
 
 
 class ControllerRequests:

@@ -1,11 +1,12 @@
 """Creating and deleting topics, and adding partitions.
 
 Each topic succeeds or fails on its own. The records of all successful topics form one atomic batch. Names are checked
-against the speculative image, so two creations in flight cannot both pass.
+against metadata that includes uncommitted changes, so two concurrent requests cannot both create the same topic.
 
 Many frameworks ask for one replica by default. So if an application asks for fewer replicas than
-`barnabas.topic.min.replicas`, its topic gets that minimum. If the minimum cannot be met, the request still succeeds:
-the application worked before the cluster grew, and must keep working.
+`barnabas.topic.min.replicas`, its topic gets that minimum. If too few brokers are available for the minimum, the topic
+gets fewer replicas, and the request still succeeds. An application that worked with a small cluster must not start to
+fail because the cluster has grown.
 
 Counterpart: ReplicationControlManager and the topic handlers of ControllerApis (KIP-4, KIP-195, KIP-464, KIP-516,
 KIP-525).

@@ -1,8 +1,8 @@
 """The input and result types of controller functions.
 
-A controller function is pure: it reads a `ControllerView` (the speculative image, settings, the rules of configuration
-keys) and returns a `ControllerResult` of records to append and the response to send once they are committed. It never
-changes anything.
+A controller function is pure: it changes nothing itself. It reads a `ControllerView`, which has the metadata (including
+uncommitted changes), the settings, and the rules for configuration keys. It returns a `ControllerResult`, which has the
+records to append and the response to send once they are committed.
 
 Counterpart: ControllerResult, ControllerRequestContext.
 """

@@ -1,7 +1,9 @@
 """The child process that runs log compaction for a node. `compactors.py` starts it.
 
-The process imports very little, because its memory adds to the node's. If the node crashes, the process may keep
-running for a moment. So it locks the log's directory, which keeps a second process from compacting the same log.
+The process imports very little, because its memory adds to the node's.
+
+If the node crashes, this process may keep running for a moment, while the restarted node starts another one. To keep
+the two from compacting the same log, each locks the log's directory.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
 """Resolves host names in such a way that a hanging DNS lookup of one name does not delay the lookups of others.
 
-`getaddrinfo` blocks and cannot be cancelled. The event loop has only two threads for such lookups, and abandoned
-lookups of one dead host soon occupy both. Here each name has at most one lookup at a time, on a thread of its own. The
-last good addresses of a name are used while DNS is slow or fails temporarily, but not once DNS says that the name does
-not exist.
+`getaddrinfo` blocks and cannot be cancelled. The event loop has only two threads for such lookups. If the lookups of
+one name hang, they soon occupy both threads, even after their callers have given up. Here each name has at most one
+lookup at a time, on a thread of its own. While DNS is slow or fails temporarily, the addresses from the last successful
+lookup are used. They are no longer used once DNS says that the name does not exist.
 """
 
 from __future__ import annotations

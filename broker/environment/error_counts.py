@@ -1,8 +1,9 @@
 """Counts the error codes in a response, at any depth.
 
-As in Apache Kafka, NONE counts too, once per topic, partition or group in the response. The counting function of each
-response class is generated, like its encoder. If all codes in a response are NONE, the C encoder counts them as it
-encodes, and this function is not needed. Counterpart: AbstractResponse.errorCounts.
+As in Apache Kafka, the code NONE (success) is counted too, once per topic, partition or group in the response. This
+module generates a counting function for each response class. A response whose codes are all NONE does not need that
+function if the C encoder is used, because the encoder counts these codes itself. Counterpart:
+AbstractResponse.errorCounts.
 """
 
 from __future__ import annotations

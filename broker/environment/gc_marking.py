@@ -2,9 +2,11 @@
 
 Python's collector cannot be interrupted, and spends most of its time scanning live objects. So this module first finds
 the live objects in short steps, by following references from some roots, and freezes them. The collector then scans
-only the remaining objects. Only the collector decides what is garbage, so the program may change anything between the
-steps. A live object that the steps missed only costs time, and an object that died after it was marked stays until the
-next collection.
+only the remaining objects.
+
+The program may change any object between the steps, so the search can be wrong. That is safe, because only the
+collector decides what is garbage. If the search misses a live object, the collector merely has more to scan. If an
+object dies after the search has found it, it stays in memory until the next collection.
 """
 
 from __future__ import annotations

@@ -1,14 +1,14 @@
 """Keeps garbage collection (GC) pauses short, even with very many partitions.
 
 Python's full collection scans all old objects at once. With 10,000 partitions, that blocks the event loop for 180 ms.
-This module keeps the number of scanned objects small instead. After each collection of young objects, it scans the
-survivors once more, in a separate loop iteration. If many are left, it freezes them (`gc.freeze`), and later
-collections skip them.
+This module keeps the number of scanned objects small instead. After each collection of young objects, it runs a full
+collection in a separate loop iteration. If many objects survive, it freezes them (`gc.freeze`), so that later
+collections skip them. These full collections therefore stay small.
 
-Reference counting still frees frozen objects, unless they are part of a reference cycle. To free such cycles, a full
-collection runs in short steps (`gc_marking.py`):
+Reference counting still frees frozen objects, unless they are part of a reference cycle. To free such cycles, a
+collection that includes the frozen objects runs in short steps (`gc_marking.py`):
 
-- when memory use has doubled since the last full collection, and has grown by at least `TOO_MUCH` blocks;
+- when memory use has doubled since the last such collection, and has grown by at least `TOO_MUCH` blocks;
 - every ten minutes, if memory use has grown by 2 %.
 """
 
@@ -34,9 +34,11 @@ OLD: Final = 2_000
 this many takes a millisecond or two."""
 FULL_COLLECTION_S: Final = 600.0
 MANY: Final = 10_000
-"""If there are at least this many young objects, they are frozen (`gc.freeze`) without being scanned for garbage.
+"""If the garbage collector tracks at least this many unfrozen objects, they are frozen (`gc.freeze`) without being
+scanned for garbage first.
 
-A scan would take too long, and most of the objects belong to a response in progress.
+A scan would take too long. It would also free little, because most of these objects belong to a response that is still
+in use.
 """
 MUCH: Final = 5_000
 """The periodic full garbage collection is skipped unless the number of allocated memory blocks has grown by more than

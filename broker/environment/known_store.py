@@ -25,8 +25,8 @@ class KnownStore(msgspec.Struct, frozen=True, omit_defaults=True):
     id: str = ""
     """The id of the store last seen at this URL; empty if the URL is new."""
     former_id: str = ""
-    """The id of the object store that was at this URL until another store replaced it, at `replaced_ms`. The id is kept
-    for as long as the node reports that replacement."""
+    """The id of the previous object store at this URL, which another store replaced at `replaced_ms`. The id is cleared
+    when the node stops reporting that replacement."""
     replaced_ms: int = 0
     metadata_records: tuple[tuple[int, int, int], ...] = ()
     """The metadata records that this broker's latest backup points refer to, each as (offset, epoch, timestamp)."""

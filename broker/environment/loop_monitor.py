@@ -1,8 +1,8 @@
 """Measures the event loop's lag and idle ratio with a timer that fires four times per second.
 
 `lag` records how late the timer fired, which is how long any callback may have waited. `idle` is the fraction of time
-in which the loop's thread used no CPU, averaged over a minute like Kafka's meters. This one thread does the work of
-Kafka's network and request handler threads.
+in which the loop's thread used no CPU, averaged over a minute like Kafka's meters. Kafka has separate idle ratios for
+its network threads and request handler threads; here the loop's thread does the work of both.
 """
 
 from __future__ import annotations

@@ -3,9 +3,9 @@ recurring. The counts are kept in a table of limited size. This module does no I
 
 Refusals with only short pauses between them form a burst. A refusal counts as recurring in two cases:
 
-- One burst goes on and on, as with a client that retries. This ends when the burst ends.
-- Bursts keep coming back, as with a crash loop or a scheduled job. This ends when the next burst is long overdue,
-  compared with the earlier pauses.
+- One burst goes on and on, as with a client that retries. The refusal stops counting as recurring when the burst ends.
+- Bursts keep coming back, as with a crash loop or a scheduled job. The refusal stops counting as recurring once the
+  current pause is much longer than the earlier pauses.
 """
 
 from __future__ import annotations
@@ -31,11 +31,11 @@ BURST_MIN_S: Final = 20.0
 BURST_PAUSE_S: Final = 30.0
 OVERDUE_PAUSES: Final = 3
 WORKING_S: Final = 600.0
-"""How long a client counts as working after the node has seen that it produces or fetches records.
+"""How long a client counts as working after the node has seen it produce or fetch records.
 
-If a working client is denied a metadata lookup, the refusal is not reported as a problem. The node recognizes a working
-client only if the lookup arrives on a connection that has carried records. The time is long because lookups can be five
-minutes apart, and each may use a different connection.
+A denied metadata lookup is not reported as a problem if the client is working. The node learns that a client is working
+only when one of its lookups arrives on a connection that has also carried records. The client's other lookups may use
+other connections, and may be five minutes apart. This time is long enough to cover them too.
 """
 PERIOD_S: Final = 900.0
 """The unit of time for remembering refused requests, in seconds. Each kind of refusal is remembered for a number of
@@ -135,9 +135,10 @@ class RefusalTable:
     def _make_room(self, key: RefusalKey, now_s: float) -> bool:
         """Makes room in the table for a new row with `key`. Returns False if no room can be made.
 
-        If the table is full, a low-priority (`is_optional`) row or an idle row is evicted. Active rows of normal
-        priority are never evicted. Otherwise a client that cycles through many names would keep evicting its own rows,
-        and none would stay long enough to show that a refusal recurs.
+        If the table is full, this method evicts a low-priority (`is_optional`) row, or a row without recent refusals.
+        It never evicts a row of normal priority that has recent refusals. Otherwise a client that is refused for many
+        topics in turn would keep evicting its own rows. No row would then stay long enough to show that a refusal
+        recurs.
         """
         rows = self._rows[key.kind]
         rivals = [each for each in rows if each.principal == key.principal and each.group == key.group]

@@ -1,7 +1,7 @@
 """Measures the queue time and send time of responses, sampling one request in 64. Kafka samples too.
 
-A timer polls at growing intervals, so the connection's send path has no overhead. Counterpart: ResponseQueueTimeMs and
-ResponseSendTimeMs of RequestMetrics.
+To find out when a sampled response has been sent, a timer checks the connection at growing intervals. So the code that
+sends responses needs no extra work. Counterpart: ResponseQueueTimeMs and ResponseSendTimeMs of RequestMetrics.
 """
 
 from __future__ import annotations
@@ -47,10 +47,10 @@ class ResponseSendTimer:
     def __init__(
         self, sender: TimedConnection, stats: RequestStats, loop: AbstractEventLoop, place: int | None = None
     ) -> None:
-        """Starts timing a response. `place` is its sequence number in the connection's queue of responses.
+        """Starts timing a response. `place` is the response's sequence number among all responses of the connection.
 
-        If `place` is None, the response is taken to be last in the queue. If no responses are queued at all, the
-        response's queue time is recorded as zero.
+        If `place` is None, the response is assumed to come after all responses that are queued now. If none is queued,
+        its queue time is recorded as zero.
         """
         self._sender = sender
         self._stats = stats

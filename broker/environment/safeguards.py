@@ -19,8 +19,8 @@ logger = logging.getLogger(__name__)
 LISTED_PER_REASON: Final = 3
 DETAIL_CHARACTERS_MAX: Final = 360
 SHORT_DETAIL_CHARACTERS_MAX: Final = 100
-"""The number of characters to which each safeguard's description is shortened, if the JSON list of active safeguards
-would otherwise be too long. A character takes up to six bytes in JSON."""
+"""A shorter limit for the length of each safeguard's description. It applies if the JSON list of active safeguards
+would otherwise not fit into one Kafka protocol string. The limit allows for characters that take six bytes in JSON."""
 STRING_BYTES_MAX: Final = 2**15 - 1
 
 

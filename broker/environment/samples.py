@@ -44,8 +44,8 @@ class WindowedSum:
         self.total += value
 
     def expire(self, now: float) -> None:
-        """Drops the samples that have left the sliding time span, and subtracts them from `total`. A sample has left
-        the span once its newest value has."""
+        """Drops the samples that are too old for the time window, and subtracts them from `total`. A sample sums up
+        several values, and is dropped only once the newest of them is too old."""
         samples = self._samples
         while samples and now - samples[0].last >= self._span:
             self.total -= samples.popleft().sum

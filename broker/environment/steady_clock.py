@@ -4,8 +4,9 @@ backup points.
 When the system's time jumps, this clock ignores the jump and keeps advancing with the monotonic clock. If the new time
 persists, this clock accepts it after a wait.
 
-The wait is as long as the old time had been in use, but stays between a lower and an upper limit. A jump that looks
-like a correction gets the shortest wait. An example is a jump that undoes a recently accepted one.
+The longer this clock had followed the old time, the longer it waits. For example, if the old time had been in use for
+ten minutes, the wait is ten minutes. The wait has a lower and an upper limit. A jump that looks like a correction, such
+as one that undoes a recently accepted jump, gets the shortest wait.
 """
 
 from __future__ import annotations

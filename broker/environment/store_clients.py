@@ -2,9 +2,9 @@
 
 The store's library brings threads and buffers, and TLS, compression and encryption take CPU time. So all of that runs
 in a child process (`store_process.py`), which starts with the first job and is stopped when idle. A job gets open file
-descriptors instead of paths, because the node renames and deletes files meanwhile. No record passes through the node's
-event loop. The node sends a job as `(id, lane, location, job)` and cancels it with its id. The process responds with
-`(id, result or StoreError)`.
+descriptors instead of paths, because the node may rename or delete the files while the job runs. No record passes
+through the node's event loop. The node sends a job as `(id, lane, location, job)` and cancels it with its id. The
+process responds with `(id, result or StoreError)`.
 
 With simulated files and time, `local_store_client.py` runs the same jobs in this process.
 """

@@ -1,7 +1,7 @@
 """Syncs open files on threads of the C extension, which never take the interpreter lock.
 
-With a Python thread, each sync would wait twice for that lock. On a busy node, those waits are most of a slow write's
-time.
+A Python thread would have to wait for that lock twice per sync. On a busy node, a slow write would spend most of its
+time in these waits rather than on the disk.
 """
 
 from __future__ import annotations

@@ -1,10 +1,12 @@
 """Cheap timeouts for requests that rarely time out. All timeouts with the same duration share one timer of the event
 loop.
 
-Waiters with the same duration expire in the order of their arrival, so a dictionary keeps them sorted.
+Timeouts with the same duration expire in the order in which they were started. So a dictionary, which keeps the order
+of insertion, has them sorted by deadline.
 
-A timeout that expires alone has to wake the process, with cold CPU caches. That takes more CPU time than handling the
-timeout. So timeouts that often do expire, such as those of long polls, can be delayed a little, to expire in groups.
+Waking an idle process for a single timeout takes more CPU time than handling that timeout, because the CPU caches are
+cold. Some timeouts do expire often, such as those of long polls. These can be delayed a little, so that one wakeup
+handles several of them.
 """
 
 from __future__ import annotations
@@ -16,8 +18,9 @@ from typing import Final, Protocol, TypeAlias
 CHECK_INTERVAL_S: Final = 1.0
 """The longest time between two checks of a timeout queue.
 
-There is one queue for each timeout duration, and clients choose the durations. Regular checks remove empty queues soon.
-Otherwise the queue of a very long timeout would stay in memory for that whole duration.
+There is one queue for each timeout duration, and clients choose the durations. So there can be many queues, and each
+check removes its queue if that is empty. Without regular checks, the empty queue of a very long timeout would stay in
+memory for that whole duration.
 """
 RESOLUTION_S: Final = 0.0005
 """How early a timeout may expire, because uvloop rounds timers to milliseconds."""

@@ -7,8 +7,8 @@ the format of a snapshot, whose offsets begin at 0 and whose epoch is 0:
 
 Which file that is depends on the metadata.version:
 
-- From 4.4 on, it is the first snapshot of the metadata log, which also has the voters.
-- Before 4.4, it is bootstrap.checkpoint in every log directory. The snapshot has only the voters.
+- From 4.4 on, the bootstrap records are in the first snapshot of the metadata log, together with the list of voters.
+- Before 4.4, they are in bootstrap.checkpoint in every log directory. The first snapshot then has only the voters.
 
 A directory with neither file was formatted before these files existed, and is bootstrapped with the newest
 metadata.version. Counterpart: BootstrapMetadata (KIP-778, KIP-1170).

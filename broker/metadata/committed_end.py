@@ -3,17 +3,18 @@
 The file has a lower bound of the committed offset. Every record below the bound is committed, and synced on this disk.
 The bound has two uses:
 
-- If a record below the bound is damaged, the cause cannot be an interrupted write (`log_damage.py`).
-- If the quorum leader lacks a record below the bound, its log has diverged from this one (`raft/committed_records.py`).
+- If a record below the bound is damaged, an interrupted write cannot be the cause (`log_damage.py`).
+- If the quorum leader lacks a record below the bound, the leader's log has diverged from this node's
+  (`raft/committed_records.py`).
 
 The file is overwritten in place, and synced when the log is closed. In a cluster, it is also synced in the background
 after each metadata change, so that a snapshot of the disk includes the new bound. A power failure is harmless. It
 leaves either an older bound, which is still true, or a wrong checksum, which counts as no bound. The file is in the
 log's folder, so it is removed together with the log.
 
-Apache Kafka and releases before 0.4.0 can truncate the log without updating the file. To detect that, the file also has
-the epoch of the record just before the bound. Records that are appended after a truncation have another epoch, and the
-bound is then ignored.
+Apache Kafka and releases before 0.4.0 can truncate the log without updating the file, which would make the bound wrong.
+To detect that, the file also stores the epoch of the record just before the bound. If the log was truncated, the record
+at that offset is missing or has another epoch, and the bound is ignored.
 """
 
 from __future__ import annotations

@@ -23,8 +23,11 @@ from protocol.ids import OffsetAndEpoch
 from raft.events import UNKNOWN_END
 
 UNSYNCED_MS_MAX: Final = 1000
-"""The longest time span that the unsynced records at the end of the metadata log are assumed to cover when the power
-fails. The span is short because a voter syncs every append."""
+"""How far apart in time the unsynced records at the end of the metadata log can plausibly be. A voter syncs every
+append, so this time is short.
+
+If the intact records after a damaged spot span more time than this, a power failure does not explain the damage.
+"""
 
 
 class Damage(Enum):
@@ -44,8 +47,11 @@ class LaterBatches(NamedTuple):
     span_ms: int
     """The time between the first and the last intact batch after the damage."""
     changes_span_ms: int
-    """The time between the first and the last intact batch after the damage, like `span_ms`. But this span begins at
-    the first batch with a record other than NoOpRecord. It is 0 if there is no such batch."""
+    """Like `span_ms`, but without any leading batches that have only NoOpRecords.
+
+    This is the time from the first batch after the damage that has another record, to the last intact batch. It is 0 if
+    there are only NoOpRecords.
+    """
 
 
 class VoterFacts(NamedTuple):
@@ -138,7 +144,7 @@ def _is_recoverable(facts: DamageFacts) -> bool:
 def _may_be_unsynced(facts: DamageFacts, later: LaterBatches) -> bool:
     """Whether all intact batches after the damage may have been unsynced when the node stopped.
 
-    If so, a power failure can explain the damage that precedes these batches.
+    If they were, the damaged data before them may have been unsynced too, and a power failure can explain the damage.
     """
     if _has_other_voters(facts):
         return later.span_ms <= UNSYNCED_MS_MAX

@@ -112,7 +112,8 @@ class MetadataDelta:
     def finish_snapshot(self) -> None:
         """Removes everything from the image that the replayed snapshot did not contain.
 
-        The producer ids need no special care: a snapshot lacks their record only if no id was ever allocated.
+        The state of producer ids never has to be removed: once any id has been allocated, every snapshot has that
+        state.
         """
         self.features().changes.finish_snapshot()
         self.cluster().brokers.finish_snapshot()

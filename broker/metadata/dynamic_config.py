@@ -41,8 +41,11 @@ class DynamicConfig:
         self._check_stores = check_stores
         self.layers = ConfigLayers(static)
         self.safeguards = Safeguards()
-        """The node's list of active safeguards, such as paused retention (`broker/environment/safeguards.py`). It is
-        created here because the first safeguard that can become active is the one for unusable settings."""
+        """The node's list of active safeguards, such as paused retention (`broker/environment/safeguards.py`).
+
+        The list is created here because this class is the first at startup that can activate a safeguard. It does so
+        when a dynamic setting is unusable.
+        """
         self._own = ConfigResource(ResourceType.BROKER, str(static.node_id))
         self._listeners: list[Listener] = []
         self._unknown: set[str] = set()

@@ -15,10 +15,11 @@ from storage.damage.batch_chain import BatchChain
 from storage.files import Files, ReadableFiles
 
 EPOCH_GAP: Final = 10_000
-"""The amount by which `barnabas keep-history` raises the leader epochs and the Raft epoch of the metadata that it
-keeps.
+"""The amount that `barnabas keep-history` adds to the epochs of the metadata that it keeps: to the partitions' leader
+epochs, and to the Raft epoch.
 
-Each node checks that the epochs were raised. `fsck` treats a much larger jump as damage (`LEAP_MAX`).
+At its next start, each node checks that the new leader epochs are above the epochs in its partition logs. The gap must
+stay well below `LEAP_MAX`, because `fsck` treats a larger jump between epochs as damage.
 """
 
 
@@ -30,10 +31,11 @@ class HistoryChoice(msgspec.Struct, frozen=True):
     """
 
     choices_min: int
-    """The minimum number of `barnabas keep-history` runs that the cluster's metadata must show.
+    """How many runs of `barnabas keep-history` the cluster's metadata must show, at least.
 
-    Each run is recorded in the metadata that it keeps (`protocol/extensions/histories.py`). If the node later receives
-    metadata with fewer runs, the latest run has not produced that metadata, and the node refuses to start.
+    The command records each run in the metadata that it keeps (`protocol/extensions/histories.py`). If this node
+    receives metadata with fewer runs, the command has run here but not on the node whose metadata was chosen. This node
+    then refuses to start.
     """
     raft_epoch_min: int
     """This node votes only for a candidate whose log has reached at least this Raft epoch."""

@@ -1,8 +1,10 @@
 """The metadata image: the state of the committed metadata log as one immutable value.
 
-A delta produces the next image, which shares every unchanged part, topic and registration; only the dictionaries on the
-path to a change are copied. So an image is a consistent view for as long as it is held. A snapshot is an image written
-as records (image_records.py), from which an equal image can be rebuilt.
+Applying a delta produces a new image, and leaves the old one unchanged. So an image is a consistent view for as long as
+it is held. Only the dictionaries that contain a change are copied; the two images share all other parts, topics and
+registrations.
+
+A snapshot is an image written as records (image_records.py), from which an equal image can be rebuilt.
 
 Counterpart: MetadataImage and its parts.
 """

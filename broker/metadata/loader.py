@@ -1,10 +1,12 @@
 """The loader replays committed batches and snapshots into metadata images. It passes each new image to the publishers
 (the components that act on metadata), in a fixed order.
 
-Batches are queued and replayed in slices of a few milliseconds. At the end of a slice, unless a metadata transaction is
-open, all that was replayed becomes the next image and goes to the publishers. So one published image may include many
-new batches, and no published image holds half a batch or half a transaction. Nothing is published until all records
-that the log had at startup have been replayed. The first delta that a publisher receives is relative to an empty image.
+Batches are queued and replayed in slices of a few milliseconds. At the end of a slice, the loader builds a new image
+from everything replayed so far, and publishes it. If a metadata transaction is open, the loader waits for its end. So
+one published image may include many new batches, but never half a batch or half a transaction.
+
+Nothing is published until all records that the log had at startup have been replayed. The first delta that a publisher
+receives is relative to an empty image.
 
     Begin ... End     one publish             Begin ... Abort     the records in between are dropped
 
@@ -157,8 +159,11 @@ class MetadataLoader:
         return self._transaction_offset
 
     def install(self, *publishers: Publisher) -> None:
-        """Adds metadata publishers after the existing ones. Each metadata change is passed to the publishers in this
-        order. Publishers that are installed in the same iteration of the event loop receive their first image together.
+        """Adds metadata publishers after the existing ones. The publishers get each metadata change in the order in
+        which they were installed.
+
+        New publishers get their first image in the next iteration of the event loop. So the publishers of several
+        consecutive calls start together.
         """
         self._new_publishers += publishers
         asyncio.get_running_loop().call_soon(self._work)

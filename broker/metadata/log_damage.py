@@ -2,10 +2,10 @@
 
 This module reads the files, lets `damage_rules.py` decide what to do, and only then changes any file.
 
-A voter may lose records that it had acknowledged, and that were committed because of this acknowledgement. If it then
-voted with its shortened log, it could help elect a leader that lacks these records. So until it has fetched them again,
-the voter votes as if its log still reached the former end offset, and does not stand for election. Apache Kafka
-truncates the log at the damage, and votes at once.
+Damage can make a voter lose records that it had acknowledged. The leader may have committed these records because of
+that acknowledgement. If the voter then voted with its shortened log, it could help elect a leader that lacks committed
+records. So until the voter has fetched the records again, it does not stand for election, and it votes as if its log
+were as long as before. Apache Kafka truncates the log at the damage, and votes at once.
 """
 
 from __future__ import annotations
@@ -62,8 +62,8 @@ def set_damage_aside(
     """Checks the metadata log at startup, and moves damaged files out of the way. Raises CorruptLogError if no other
     controller has the damaged records.
 
-    If the log has lost records, at this start or an earlier one, the result is the log's end offset and epoch before
-    that loss. Otherwise the result is None.
+    If the log has lost records, returns the end offset and epoch that the log had before the loss. The loss may have
+    been found at an earlier start. Returns None if no records are lost.
 
     `has_other_voters` says whether the configuration names other voters. `names_other_controllers` says whether the
     configuration lists several bootstrap servers for the quorum.
@@ -161,8 +161,9 @@ class _MetadataFiles:
     def _gather_facts(
         self, voters: VoterFacts, snapshots: _Snapshots, needed: list[int], names: list[str]
     ) -> DamageFacts | None:
-        """Collects the facts about damage for `decide_repair`. Returns None if nothing is damaged, so that an ordinary
-        start does not read the log a second time.
+        """Collects the facts about damage that `decide_repair` needs.
+
+        Returns None early if nothing is damaged. That saves an ordinary start from reading the log a second time.
         """
         start = snapshots.intact
         end = self._find_intact_end(needed, start.offset)
@@ -201,8 +202,9 @@ class _MetadataFiles:
         return _Snapshots(OffsetAndEpoch(0, 0), [], tuple(damaged))
 
     def _find_redundant_damage(self, snapshot_id: OffsetAndEpoch, covered: list[int], needed: list[int]) -> list[str]:
-        """Returns the names of damaged files that can be removed without losing metadata, such as segments that a
-        snapshot covers. These files cannot simply stay, because opening the log would read them."""
+        """Returns the names of damaged files that can be removed without losing metadata, such as segments whose
+        records are all in a snapshot. These files must be removed, because opening the log would run into their damage.
+        """
         names = []
         if self._is_topic_id_damaged():
             names.append(PARTITION_METADATA)  # The id is a constant, so opening the log writes it again.

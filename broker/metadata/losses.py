@@ -6,8 +6,8 @@ the partition's metadata. The loss has the offset at which the new leader's log 
 from there on. Committed offsets and transactions may still refer to the lost records at these offsets, so the
 coordinators must correct them.
 
-This publisher gets each metadata change before the replicas and the coordinators do. So a node always knows about a
-loss before it appends a record at a reused offset.
+This module's metadata publisher gets each metadata change before the replicas and the coordinators do. So a node always
+knows about a loss before it appends a record at a reused offset.
 """
 
 from __future__ import annotations
@@ -72,9 +72,10 @@ class Losses:
     def choose_commit_time(self, now_ms: int) -> int:
         """Returns the timestamp to store with an offset commit: `now_ms`, but always later than every known data loss.
 
-        After a loss, coordinators move back the offsets that were committed before it, and recognize these offsets by
-        their commit timestamps. If this node's clock is behind the controller's, a new commit with the plain `now_ms`
-        could be moved back by mistake.
+        After a loss, coordinators rewind the consumer offsets that were committed before the loss. They recognize these
+        offsets by comparing the commit's timestamp with the time of the loss, which comes from the controller's clock.
+        If this node's clock is behind, a new commit with the plain `now_ms` would look older than the loss, and could
+        be rewound by mistake.
         """
         return max(now_ms, self.latest_ms + 1)
 

@@ -8,17 +8,18 @@
       00000000000000000000-0000000000.checkpoint     written by formatting: voters and kraft.version
       00000000000000000127-0000000003.checkpoint     a snapshot of all records below 127; .part while it is written
 
-Retention works on snapshots. While log and snapshots together are larger than `metadata.max.retention.bytes`, or the
-oldest snapshot is older than `metadata.max.retention.ms`, the oldest snapshot is deleted, together with the segments
-before the next snapshot. The newest snapshot always stays.
+Retention deletes the oldest snapshot, together with the segments before the next snapshot. It does so while the log and
+the snapshots together exceed `metadata.max.retention.bytes`, or while the oldest snapshot is older than
+`metadata.max.retention.ms`. The newest snapshot always stays.
 
 Unlike Kafka, this log rolls its active segment at each new snapshot, so that all segments before a snapshot can be
 deleted whole. A snapshot that was fetched from the leader replaces the whole log.
 
-Records are synced before a snapshot of them is written, so recovery can usually begin at the newest snapshot's end
-offset. A fetched snapshot gives no such guarantee, because the old log may still be there after a crash. So recovery
-relies on a snapshot only if a segment begins at or after its end, and has records. Otherwise recovery reads the whole
-log. That happens if nothing was appended since the snapshot, and for a log that Kafka wrote.
+After a crash, recovery has to check the records that may not have been synced. A node syncs records before it writes a
+snapshot of them, so recovery can usually begin at the end offset of the newest snapshot. That is not safe for a
+snapshot that was fetched from the leader, because the crash may have left the old log in place. So recovery begins
+there only if a non-empty segment starts at or after that offset. Otherwise it reads the whole log. That also happens if
+nothing was appended since the snapshot, and for a log that Kafka wrote.
 
 Startup removes unfinished snapshots, and snapshots from before the beginning of the log. Counterparts in Kafka:
 KafkaRaftLog, FileRawSnapshotWriter, FileRawSnapshotReader, MetadataLogConfig (KIP-630).
@@ -443,8 +444,8 @@ def recovery_point(files: ReadableFiles, directory: str, snapshots: Sequence[Off
     """Returns an offset below which the metadata log is known to be synced to disk.
 
     Records are synced before a snapshot of them is written, so this is usually the end offset of the newest snapshot.
-    But a snapshot that was fetched from the leader says nothing about this log. So the result is 0 unless the log has a
-    segment with records after the snapshot.
+    But the snapshot may have been fetched from the leader, and then says nothing about this log. So the snapshot is
+    trusted only if a non-empty segment starts at or after its end offset. Otherwise the result is 0.
     """
     newest = max((snapshot.offset for snapshot in snapshots), default=0)
     if newest == 0:

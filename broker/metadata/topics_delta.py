@@ -36,8 +36,9 @@ class PartitionInfo(NamedTuple):
 class LocalReplicaChanges:
     """The changes to one broker's replicas.
 
-    `elected_leaders` has those partitions from `leaders` whose leader epoch is new. `directory_ids` has the replicas
-    that are new on this broker or were assigned to another directory.
+    `leaders` has the changed partitions that the broker leads. Those with a new leader epoch are also in
+    `elected_leaders`. `directory_ids` has the log directory of each replica that is new on this broker, or was assigned
+    to another directory.
     """
 
     __slots__ = ("deletes", "directory_ids", "elected_leaders", "followers", "leaders")
@@ -53,8 +54,8 @@ class LocalReplicaChanges:
 class TopicDelta:
     """The changes of one topic. `image` is the topic before the changes. For a new topic, `image` has no partitions.
 
-    `is_replaced_by_snapshot` means that the changes come from a snapshot that contains this existing topic. Any
-    partition that is missing from the snapshot is then removed.
+    `is_replaced_by_snapshot` is set if the topic already existed, and its changes come from a snapshot. The snapshot's
+    partitions then replace all of the old ones.
     """
 
     __slots__ = ("image", "is_replaced_by_snapshot", "partition_changes", "removed_replicas")

@@ -6,8 +6,8 @@ There are two cases:
 - The metadata has ACLs, and this node has no authorizer to enforce them.
 
 The node then stops, and explains the cause and the fix. Both cases are checked at startup, before the node writes
-anything. The check is repeated on every metadata change, but ACLs that are created later do not stop a running node.
-That allows a cluster to be secured node by node.
+anything. Feature levels are also checked on every later metadata change. But ACLs that are created later do not stop a
+running node, so that a cluster can be secured node by node.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""Opens outgoing connections. If all addresses of a host fail with different errors, "connection refused" is reported
-in preference to the others.
+"""Opens outgoing connections.
 
-Counterpart: ClusterConnectionStates, which tries a host's addresses in turn (KIP-302). Here the attempts overlap (Happy
-Eyeballs, RFC 8305), so an address that drops packets only briefly delays the attempt on the next address.
+A host may have several addresses. Kafka tries them in turn (ClusterConnectionStates, KIP-302). Here the attempts
+overlap (Happy Eyeballs, RFC 8305): if one address does not respond, the next is tried after a short delay. If all
+addresses fail with different errors, and one error is "connection refused", that error is reported.
 """
 
 from __future__ import annotations

@@ -37,9 +37,9 @@ def bind_all(host: str | None, port: int) -> list[socket.socket]:
     A host of None binds every interface, in both address families if available. Port 0 picks a free port. For a host
     name, all of its addresses are bound, because clients try each in turn.
 
-    One address is required: the one on which Apache Kafka would listen, which is the host's first IPv4 address if it
-    has any. If that address cannot be bound, this raises an OSError that names it. Other addresses are skipped if they
-    are unavailable, because /etc/hosts often lists ::1 on a system without IPv6.
+    Only one of these addresses has to be available: the address on which Apache Kafka would listen. That is the host's
+    first IPv4 address, if it has any. If that address cannot be bound, this function raises an OSError that names it.
+    Other unavailable addresses are skipped, because /etc/hosts often lists ::1 on a system without IPv6.
     """
     if host in (None, "", _ANY_V4):
         try:

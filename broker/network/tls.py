@@ -130,8 +130,11 @@ class TlsTransport(asyncio.BufferedProtocol):
             self._create_session(server_name)
         self._raw: asyncio.Transport | None = None
         self._lost_socket: object = None
-        """The socket of a connection that was lost. It is set only while `connection_lost` of the Kafka connection
-        above this TLS layer runs. That method can then still use the open socket, as it can without TLS."""
+        """The socket of a connection that has just been lost, or None at other times.
+
+        This TLS layer keeps the socket while it calls `connection_lost` on the Kafka connection above it. That method
+        can then still use the open socket, as it can without TLS.
+        """
         self._is_secured = False
         self._is_paused = False
         """Whether the Kafka connection above this TLS layer has paused reading."""
@@ -216,9 +219,8 @@ class TlsTransport(asyncio.BufferedProtocol):
     # The handshake.
 
     def _create_session(self, server_name: str | None) -> None:
-        """Creates the TLS session. A server does this only in its first handshake step, so that a client that waits or
-        gives up costs little.
-        """
+        """Creates the TLS session. A server delays this until it runs the first step of the handshake. So a client
+        costs little while it waits in the handshake queue, or if it gives up there."""
         self._tls = self._context.wrap_bio(
             self._incoming, self._outgoing, server_side=self._is_server, server_hostname=server_name
         )

@@ -6,8 +6,8 @@ The problem arises when a peer sends requests, and closes without waiting for th
 2. This node's next write fails with EPIPE.
 3. The event loop closes the socket, although this node has not read all of the peer's requests yet.
 
-This module rescues these requests. It does so only after EPIPE. If the peer has reset the connection without closing it
-first, Linux reports ECONNRESET instead.
+This module reads these remaining requests, so that they still take effect. It does so only after EPIPE, which shows
+that the peer closed the connection normally. If the peer has aborted the connection, Linux reports ECONNRESET instead.
 """
 
 from __future__ import annotations

@@ -25,9 +25,12 @@ logger = logging.getLogger(__name__)
 METADATA_DELAY_S: Final = 1.0
 FIRST_INTERVAL_S: Final = 3.0
 FIRST_PHASE_S: Final = 20.0
-"""The length of the first phase after the broker is cut off from the cluster. A cut-off broker regularly closes its
-client connections, to make the clients look for other brokers. In the first phase it does so more often, every
-`FIRST_INTERVAL_S`. The phase is long enough for other brokers to take over the partitions, if they can."""
+"""How long a broker that is cut off from the cluster closes its client connections especially often.
+
+A cut-off broker closes these connections regularly, to make the clients look for other brokers. At first it does so
+every `FIRST_INTERVAL_S`, and after this time every `INTERVAL_S`. This time is long enough for other brokers to take
+over the partitions, if they can.
+"""
 INTERVAL_S: Final = 10.0
 
 
@@ -74,8 +77,9 @@ class ClientRedirect:
     def _is_internal(self, connection: Connection) -> bool:
         """Whether the connection is from another node or from a command such as `doctor`.
 
-        Such callers need this particular broker, so they are not redirected to other brokers when this one is cut off
-        from the cluster. Their connections are closed only while one of their requests is waiting.
+        When this broker is cut off from the cluster, it closes its clients' connections to make them try other brokers.
+        Nodes and commands need this particular broker, so their connections normally stay open. Such a connection is
+        closed only if it has a request whose response is being delayed, such as a Fetch that waits for new records.
         """
         is_inter_broker = connection.listener_name in ("", self._services.config.inter_broker_listener_name)
         return is_inter_broker and connection.client_software_name == SOFTWARE_NAME

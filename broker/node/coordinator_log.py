@@ -1,9 +1,10 @@
 """Implements PartitionWriter for the coordinators, on the replicas of internal topics.
 
-A coordinator's batches are subject to the topic's settings, like any others. The coordinator itself waits for the high
-watermark, so `required_acks` has only one effect. With -1, an append is rejected if there are too few in-sync replicas,
-as in Kafka's transaction coordinator. With 1, the append is accepted anyway, as in Kafka's group coordinator. The log
-is read only while a coordinator loads its state. A read that would block runs on a thread. Counterparts:
+A coordinator's batches are subject to the topic's settings, like any others. The coordinator itself waits until they
+are replicated. So `required_acks` only decides what happens if there are too few in-sync replicas. With -1, the append
+is rejected, as in Kafka's transaction coordinator. With 1, it is accepted, as in Kafka's group coordinator.
+
+The log is read only while a coordinator loads its state. A read that would block runs on a thread. Counterparts:
 CoordinatorPartitionWriter, and the log's side of CoordinatorLoaderImpl.
 """
 

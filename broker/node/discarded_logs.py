@@ -1,13 +1,13 @@
-"""Marks the logs that `barnabas keep-history` has discarded as stray. This happens at the broker's first start after
-that command, before the logs are opened.
+"""Sets aside the logs that `barnabas keep-history` has discarded, by marking them as stray. This happens at the
+broker's first start after that command, before the logs are opened.
 
 A cluster can end up with two histories, for example if some nodes are restored from old disk snapshots and accept new
 writes. Replicas then have different records with the same offsets and leader epochs, which replication cannot
 reconcile. With `barnabas keep-history`, the operator chooses which history to keep.
 
 The kept metadata names one replica of each partition as the source (`fsck/history/kept_image.py`). Every other
-replica's log is marked as stray, and copied again from that source. The broker registers only after it has marked its
-logs. If the start is interrupted before that, the next start simply marks the rest.
+replica's log is marked as stray, and copied again from that source. The broker registers only after it has marked all
+of these logs. If the start is interrupted before that, the next start marks the remaining logs.
 """
 
 from __future__ import annotations

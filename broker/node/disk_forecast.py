@@ -1,8 +1,8 @@
 """Predicts when a disk will be full, by fitting a straight line (least squares) to the last day's samples of its free
 space.
 
-A shorter period would mislead, because disks fill during the day and retention frees space at night. The trend is not
-extrapolated beyond the point at which retention will stop the growth.
+A shorter period would mislead, because disks fill during the day and retention frees space at night. The prediction
+also takes into account that retention stops the growth of each log at some point (`log_growth.py`).
 """
 
 from __future__ import annotations

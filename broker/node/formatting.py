@@ -4,9 +4,9 @@
       00000000000000000000-0000000000.checkpoint    the voters, feature levels and users to begin with
     meta.properties            in each: cluster, node, and an id of its own
 
-The files are created in this order. meta.properties is written once everything else is durable, so its presence marks a
-directory as formatted. If formatting is interrupted earlier, it is repeated. The metadata directory is formatted after
-all other directories, so its meta.properties shows that the whole node is formatted.
+The files are created in the order shown. meta.properties is written once everything else is durable, so its presence
+marks a directory as formatted. If formatting is interrupted earlier, it is repeated. The metadata directory is
+formatted after all other directories, so its meta.properties shows that the whole node is formatted.
 
 Below metadata.version 4.4, the snapshot contains only the voters, and is written only for a dynamic quorum. The feature
 levels and users then go into a bootstrap.checkpoint file in each directory, where releases before 4.4 expect them.

@@ -1,6 +1,7 @@
 """Finds a node's *generation*: the id of the restore from backup that produced its data.
 
-The node must know this before it talks to other nodes (`network/generations.py`).
+Nodes from different restores must not form one cluster (`network/generations.py`). So a node has to know its generation
+before it talks to other nodes.
 """
 
 from __future__ import annotations

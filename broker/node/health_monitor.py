@@ -5,7 +5,7 @@ The controller decides from the reports whether a broker is impaired and must gi
 (`broker/controller/impairment.py`).
 
 A process that lacks CPU time also sees slow writes and failed probes, and must not blame its disk or its peers for
-them. So the reported duration of a fault counts only from the last stall of the event loop.
+them. So the reported duration of a fault includes only the time since the event loop last stalled.
 """
 
 from __future__ import annotations
@@ -50,8 +50,11 @@ class HealthMonitor:
         self._probed_cluster: ClusterImage | None = None
         self._probed_voters: VoterSet | None = None
         self._failing_disks: dict[str, float] = {}
-        """The disks that were slow while the controller considered this broker too impaired to replicate. Maps each log
-        directory to the last time that a slow write or sync was pending there.
+        """The log directories whose disks are known to be failing, each with the last time that a write or sync was
+        slow there.
+
+        A directory is added if its disk is slow while the controller considers this broker too impaired to replicate.
+        It is removed once its disk has not been slow for a while.
         """
         self._log_throttle = LogThrottle(LOG_INTERVAL_S)
         self._jobs = PeriodicJobs()
@@ -75,10 +78,11 @@ class HealthMonitor:
     def should_ask_elsewhere(self, connection: Connection) -> bool:
         """Whether the client should be sent to another broker to look up its coordinator.
 
-        That is so if the controller has declared this broker impaired (by a hung disk or a blocked port), and this
-        broker is now cut off from the cluster. A cut-off broker cannot usually tell whether the rest of the cluster is
-        running. But here the declaration shows that there is a working controller, so the other brokers have newer
-        metadata.
+        That is so if two things are true: this broker is cut off from the cluster, and the controller has declared it
+        impaired (by a hung disk or a blocked port).
+
+        Being cut off is not enough, because the rest of the cluster may be down. The declaration shows that a
+        controller is working, so the other brokers have newer metadata than this one.
         """
         return self.redirect.applies_to(connection) and self.is_impaired
 
@@ -130,9 +134,9 @@ class HealthMonitor:
         A broker is included if the controller has declared it impaired, or if this broker cannot connect to it with a
         probe. All brokers that share a machine with such a broker are included too.
 
-        The controller's decision alone would come too late, because it arrives only after the leaderships have moved. A
-        consumer that was sent to the impaired broker meanwhile would keep that read replica for minutes. If a probe
-        fails by mistake, little harm is done: the consumer just reads from the leader.
+        The probes are needed because the controller's declaration arrives late, only after the leaderships have moved.
+        A consumer that was sent to the impaired broker before then would keep using it for minutes. If a probe fails by
+        mistake, little harm is done: the consumer just reads from the leader.
         """
         impairment = self._broker.lifecycle.impairment
         found = self._probes.find_closed_peers() | (set() if impairment is None else {impairment.node})
@@ -181,8 +185,8 @@ class HealthMonitor:
         """Whether this broker's metadata may be outdated, because it has recently heard from neither the quorum leader
         nor its own followers.
 
-        This becomes true at about the earliest time at which another broker could take over this broker's partitions.
-        That is sooner than `_is_cut_off`.
+        The result becomes True at about the earliest time at which another broker could take over this broker's
+        partitions. `_is_cut_off` is a similar check that normally requires a longer silence.
         """
         is_silent = self._raft.leader_silence_s >= self._services.config.broker_session_timeout_ms / 1000 / 2
         return is_silent and self._has_lost_followers()

@@ -1,6 +1,6 @@
-"""Checks the metadata log and its snapshots while the node runs.
+"""Checks the metadata log and its snapshots for damage while the node runs, and repairs them.
 
-A repair needs no other node, because the metadata is in memory: the node writes a new snapshot, and deletes all
+The node has all metadata in memory, so a repair needs no other node. The node writes a new snapshot, and deletes all
 older files.
 """
 

@@ -1,13 +1,13 @@
 """Prevents the accidental creation of an empty cluster while a backup of the old cluster exists. That could happen
 after all controllers have lost their disks.
 
-A controller without metadata starts an election only after it has seen that there is no backup. Until then it still
-votes and follows a leader. So if only one controller has lost its disk, it rejoins the running cluster without a
+A controller without metadata does not start an election until it has seen that there is no backup. It still votes for
+others, and follows a leader. So if only one controller has lost its disk, it rejoins the running cluster without a
 restore.
 
 A single-node cluster is the exception. Once it is formatted, it may start empty despite a backup, although it is then
-not allowed to write to that backup. The exception does not apply if the backup lists several brokers. Some of these may
-still be running, and would stop if they received this node's empty metadata.
+not allowed to write to that backup. But if the backup lists several brokers, the node is not treated as a single-node
+cluster. Some of those brokers may still be running, and would stop if they received this node's empty metadata.
 """
 
 from __future__ import annotations

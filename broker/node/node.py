@@ -13,7 +13,8 @@ Shutdown:
 
 1. Hand over the partition leaderships in a controlled shutdown, which fences the broker.
 2. Stop the coordinators, and answer the requests in progress.
-3. Stop Raft, which ends all changes to replicas. Raft needs the controller's listener until another node leads.
+3. Stop Raft. No more metadata arrives, so the replicas no longer change. The controller's listener stays open until
+   another node leads the quorum, because Raft needs it.
 4. Flush and close the logs, mark the shutdown as clean, and release the locks.
 
 `broker_role.py` and `quorum_member.py` create the components, and `node_logs.py` opens the logs. A node is a broker, a
@@ -21,9 +22,10 @@ controller, or both. Only a broker hosts partitions. On a node that is not a con
 
 Each started component immediately registers its shutdown step (`_down`), so a start that fails half way undoes itself.
 
-A fault sets `failed`, and the code that runs the node must then stop it. There are two kinds of fault: some in-memory
-state may no longer match its log, or all log directories have failed. Counterpart: KafkaRaftServer, SharedServer,
-BrokerServer, ControllerServer.
+If the node cannot continue, it sets `failed`, and the code that runs the node must then stop it. That happens if some
+in-memory state may no longer match its log, or if all log directories have failed.
+
+Counterpart: KafkaRaftServer, SharedServer, BrokerServer, ControllerServer.
 """
 
 from __future__ import annotations
@@ -383,8 +385,8 @@ class Node:
     async def _register(self, incarnation: Uuid, *, is_clean: bool) -> None:
         """Registers the broker with the controller, and reports which logs provably lost no records.
 
-        If this broker has the only replica of a partition, and that log has lost its last records, the loss is accepted
-        and the log continues without them.
+        A log may have lost its last records. If this broker has the partition's only replica, no other broker can
+        supply them. The broker then accepts the loss, and the log continues without these records.
         """
         broker = self.broker
         loader = self.quorum.loader
@@ -409,9 +411,9 @@ class Node:
     async def _until_registered(self, incarnation: Uuid) -> None:
         """Waits until the metadata shows that this process has registered. `incarnation` is the id of this process.
 
-        Older metadata describes the broker's previous process, whose unsynced records may have been lost. The broker
-        must not resume leading in the leader epochs of that process. Otherwise it could write new records at offsets
-        where its followers already have different records with the same epoch.
+        Until then, the metadata may still show the broker's previous process as the leader of partitions. That process
+        may have lost unsynced records which its followers still have. If this process continued to lead in the same
+        leader epoch, it could write different records with the same offsets and epoch.
 
         Raises RegistrationError or UnsupportedMetadataError.
         """
@@ -558,9 +560,8 @@ class Node:
             self._down.callback(recorder.stop)
 
     def _is_in_contact(self) -> bool:
-        """Whether the broker is started, unfenced and in contact with the quorum leader. Unlike readiness, this stays
-        true while a metadata change is being replayed.
-        """
+        """Whether the broker is started, unfenced and in contact with the quorum leader. The node's readiness check is
+        stricter: it can also fail while a metadata change is being replayed."""
         is_cut_off = self.quorum.raft.leader_silence_s * 1000 > self._config.broker_session_timeout_ms
         return not is_cut_off and self._why_broker_not_ready() is None
 

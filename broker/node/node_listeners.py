@@ -4,8 +4,8 @@ A listener added to `listeners` opens immediately, and a removed listener closes
 existing listener keeps its address until a restart. Connection limits also change immediately. Controller listeners
 never change.
 
-A broker's listeners accept connections even before the broker is unfenced, because the controller takes a refused
-connection to mean that the broker is dead. Clients are served only once the broker is in the cluster's metadata.
+A broker's listeners accept connections even before the broker is unfenced. If they refused connections, the controller
+would conclude that the broker is dead. Clients are served only once the broker is in the cluster's metadata.
 Counterpart: SocketServer, DynamicListenerConfig.
 """
 

@@ -1,8 +1,8 @@
-"""A marker file that keeps a node from starting again after it has wrongly acted as the quorum's only voter
-(`raft/outdated_voter.py`, `second_quorum.py`).
+"""A marker file that keeps a node from starting again. It is written when the node finds that it has acted as the
+quorum's only voter although there are others (`raft/outdated_voter.py`, `second_quorum.py`).
 
-The node stops when it detects that mistake. Without the marker, a supervisor would keep restarting the node, which
-would accept writes for a moment each time.
+The node stops when it detects that mistake. Without the marker, a supervisor would keep restarting the node. After each
+restart, the node would accept writes for a moment, until it detected the mistake again.
 """
 
 from __future__ import annotations

@@ -68,8 +68,8 @@ APPEND_LINGER: Final = "controller.quorum.append.linger.ms"
 Fault = Callable[[BaseException], None]
 
 CHECK_INTERVAL_S: Final = 0.2
-"""The interval at which a stopping node checks whether the quorum still has a majority. The first check also waits this
-long, because most shutdowns finish sooner."""
+"""The interval at which a stopping node checks whether the quorum still has a majority. The node also waits this long
+before the first check. Most shutdowns finish sooner, and so need no check."""
 CONNECT_TIMEOUT_S: Final = 1.0
 
 IsRefused = Callable[[str, int, float], Awaitable[bool]]
@@ -317,9 +317,9 @@ class QuorumMember:
     def _register_controller(self) -> None:
         """Registers the controller as soon as the metadata.version is known.
 
-        On a node that is also a broker, the first metadata image is published only after the broker's registration.
-        This method does not wait for that image, so that the controller's and the broker's registration records can be
-        synced to disk together.
+        On a node that is also a broker, the first metadata image is published only after the broker has registered.
+        This method does not wait for that image. The controller and the broker then register at about the same time,
+        and one disk sync can cover both records.
         """
         if self._registrar is None or self._registrar.has_begun:
             return

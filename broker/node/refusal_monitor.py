@@ -1,8 +1,9 @@
-"""Records failed logins, denied requests and crashes in the table of refusals, and reports the entries whose cause
-still exists.
+"""Records failed logins, denied requests and crashes in the node's table of refusals
+(`broker/environment/refusals.py`). Reports the entries whose cause still exists.
 
-Successful requests are not recorded, so the table itself cannot show that a cause has been fixed. Instead, each report
-checks the table's rows against the current ACLs, limits and sessions.
+The table has no successful requests, so it cannot show that a cause has been fixed. So before each report, the entries
+are checked against the current ACLs, limits and sessions. For example, a denied request is no longer reported once an
+ACL allows it.
 """
 
 from __future__ import annotations
@@ -94,7 +95,7 @@ class RefusalMonitor:
         """Returns the refused requests whose cause has not been fixed. Each comes with the ACLs and SCRAM details that
         explain it.
 
-        Refusals that count as problems come first in the list, because its end is dropped if the response is too long.
+        Refusals that count as problems come first, because the end of the list is dropped if the response is too long.
         """
         rows = sorted(self.find_unsolved(), key=lambda each: not each.is_problem)
         return [
@@ -108,7 +109,8 @@ class RefusalMonitor:
         """If `key` stands for a failed login, returns the iteration counts of that user's SCRAM credentials, by
         mechanism. Returns None for any other kind of refused request.
 
-        The command that is suggested for resetting the user's password depends on these counts.
+        `barnabas doctor` uses the result to tell how the user's password was set, and so which command to suggest for
+        resetting it.
         """
         if key.kind is not RefusalKind.LOGIN:
             return None

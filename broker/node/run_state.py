@@ -7,13 +7,14 @@ prove that a log is complete:
 
 - An id of the page cache. If the next start finds the same id, there was no reboot or remount in between, so all
   unsynced writes are still there.
-- The topics that are synced before each acknowledgement.
+- The topics that are synced before each acknowledgement. Their acknowledged records survive even a power failure.
 
-A missing or unreadable file proves nothing. After a failure of any disk, the file is removed and not written again.
+A missing or unreadable file proves nothing. A failed disk may have dropped cached writes. So when any disk fails, the
+broker removes the file, and does not write it again during this run.
 
-The file also has the broker epoch of the run that it describes. The controller accepts a proof only for the epoch of
-the broker's last registration. Suppose that the power fails, and the next start is killed before it registers. The
-start after that one must still account for the run that the power failure ended, so the failure cannot stay hidden.
+The file also has the broker epoch of the run that it describes, and the controller accepts the proof only if that is
+the epoch of the broker's last registration. For example, the power fails during run 1, and run 2 is killed before it
+registers. Run 3 must then prove that run 1 lost nothing. A proof about run 2 would hide the power failure.
 
 A start can be killed at any point, so it updates the file at each of these steps:
 
@@ -24,7 +25,8 @@ A start can be killed at any point, so it updates the file at each of these step
 | after the registration                   | that the page cache has all writes of the new epoch                 |
 
 A start can also be killed after it has registered, but before it has written its new epoch. For that case, the first
-two steps store the process's incarnation id, by which the next start recognizes the registration.
+two steps store the process's incarnation id. If the next start finds the same id in the broker's registration, it takes
+the epoch from there.
 """
 
 from __future__ import annotations
@@ -89,8 +91,10 @@ class RunState(msgspec.Struct, frozen=True, omit_defaults=True):
     page_cache_id: str | None
     synced: SyncedTopics
     damaged: tuple[TopicPartition, ...] = ()
-    """The logs that an earlier start found to have lost records. That start has also repaired the logs, and a repair
-    can erase the signs of the loss. So the loss is remembered here."""
+    """Logs that have lost records, as found by an earlier start of the broker.
+
+    That start also repaired these logs, and a repair can erase the signs of the loss. So the loss is remembered here.
+    """
     pending: PendingRegistration | None = None
     crashes_ms: tuple[int, ...] = ()
     """The times at which the broker has started after a crash. Only crashes since the last clean shutdown are listed.
@@ -179,8 +183,8 @@ class RunStateFile:
         """Returns the logs that provably lost no records, or None if the previous run left no usable run state file.
         Call this once the logs are recovered.
 
-        `shortened` lists the logs that are already known to have lost records. The result is also stored, so that the
-        next start reaches the same result if this start is killed.
+        `shortened` lists the logs that are already known to have lost records. All losses that are found are written to
+        the run state file. If this start is killed, the next one then reaches the same result.
         """
         # The file is rewritten only after a topic's setting has changed, so the setting must agree with it.
         synced = set(filter(self._is_synced, image.topics.by_name))
@@ -224,8 +228,9 @@ class RunStateFile:
     def _pass_on(self, states: dict[LogDirectory, RunState], damaged: set[TopicPartition]) -> None:
         """Rewrites the run state files of the previous run, adding the logs that have lost records (`damaged`).
 
-        Each file has an id of the page cache, which changes at a reboot. The files keep the previous run's ids. If they
-        got the current ids, the next start would not notice a reboot between the previous run and this one.
+        Each file has an id of the page cache, which changes at a reboot. The rewritten files keep the ids of the
+        previous run. Suppose that the machine has rebooted since that run, and this start is killed. If the files had
+        the current ids, the next start would not notice the reboot.
         """
 
         def after_recovery(directory: LogDirectory) -> RunState:
@@ -330,7 +335,8 @@ class RunStateFile:
     def withdraw(self) -> asyncio.Future[None]:
         """Removes the run state file, and stops writing it for the rest of this run.
 
-        This is done after a clean shutdown, and when a disk fails, because the disk may have dropped cached writes.
+        This is done after a clean shutdown. It is also done when a disk fails: the disk may have dropped cached writes,
+        so the file could no longer prove that the logs are complete.
         """
         self._is_withdrawn = True
         return self._executor.run(self._remove)
@@ -338,8 +344,8 @@ class RunStateFile:
     def _remove(self) -> None:
         """Removes the run state file from each log directory where that is possible.
 
-        It does not matter if the file stays on a failed disk. The next start trusts these files only if every log
-        directory has one.
+        The file may stay on a failed disk. That is harmless: the next start trusts the files only if every log
+        directory has one, and the working directories no longer do.
         """
         for directory in (*self._directories.online, *self._directories.offline):
             with suppress(OSError):

@@ -25,8 +25,8 @@ the rest.
 NEW_PRODUCERS_HIGH_PER_S: Final = 2.0
 """The rate of new producer ids that counts as high.
 
-Each producer's state stays in memory for a day, so this rate uses about 70 MB, or more if the producers write to
-several partitions.
+The broker keeps each producer's state in memory for a day. At this rate, these states add up to about 70 MB, or more if
+the producers write to several partitions.
 """
 CONNECTION_BYTES: Final = 28 * 1024
 NAMED_SHARE_MIN: Final = 0.1
@@ -111,7 +111,9 @@ class SaturationMonitor:
 
 
 def _measure_busy_s() -> float:
-    """Returns the time that this thread has spent running or waiting for a CPU. Waiting counts, because a node that
-    shares its core, or has a CPU limit, is saturated before it uses a whole core.
+    """Returns the time that this thread has spent running or waiting for a CPU.
+
+    Waiting counts because a node may share its core, or have a CPU limit. Such a node is already saturated while its
+    running time is still well below 100 %.
     """
     return thread_cpu_s() + thread_waits().run_queue_s

@@ -5,9 +5,9 @@
     __cluster_metadata-0/         with the snapshot of the old cluster's metadata
     migrated-metadata             the snapshot's name; marks the directory as converted
 
-The files are created in this order. First every directory gets its meta.properties.migrated. The metadata directory is
-converted last, which marks the whole conversion as complete. An interrupted conversion is repeated. Until the migration
-is final an old broker can still start on the directories.
+The files are created in the order shown. First every directory gets its meta.properties.migrated. The metadata
+directory is converted last, which marks the whole conversion as complete. An interrupted conversion is repeated. Until
+the migration is final, the old Kafka broker can still start on the directories.
 """
 
 from __future__ import annotations
@@ -109,10 +109,13 @@ def _lost_disk_advice(config: NodeConfig) -> str:
 
 
 def _directory_id(files: Files, config: NodeConfig, cluster_id: str, directory: str) -> Uuid | None:
-    """Returns the directory id of a migrated directory: the one stored in it, or else the one that the migrated
-    metadata expects.
+    """Returns the id for a log directory that is migrated from a ZooKeeper cluster.
 
-    Returns None for a new directory. It must get a fresh id, so that the controller expects no replicas in it.
+    If an earlier start has already stored an id in the directory, that id is returned. Otherwise the result is the id
+    that the migrated metadata has for this directory.
+
+    Returns None for a directory that the old broker did not use. Such a directory must get a fresh id, so that the
+    controller expects no replicas in it.
     """
     beside = f"{directory}/{MIGRATED_META_PROPERTIES}"
     if files.exists(beside):
@@ -132,8 +135,10 @@ def _done_with(files: Files, directory: str) -> str | None:
 
 
 def _refuse_older(files: Files, directory: str, snapshot_id: OffsetAndEpoch) -> None:
-    """Raises StartupError if the snapshot `snapshot_id` is from an earlier ZooKeeper migration than the one that
-    converted the directory. That happens if the cluster was rolled back to ZooKeeper and migrated again.
+    """Raises StartupError if the snapshot `snapshot_id` is from an outdated ZooKeeper migration.
+
+    A cluster can be migrated, rolled back to ZooKeeper, and migrated again. If the second migration has converted
+    `directory`, the snapshot of the first one must not be used.
     """
     done = parse_file_name(_done_with(files, directory) or "")
     if done is not None and done.snapshot_id.epoch > snapshot_id.epoch:

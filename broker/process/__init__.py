@@ -4,13 +4,13 @@
 is ready. Tools for Apache Kafka's image wait for phrases in that line.
 
 SIGTERM, SIGINT and SIGHUP stop the node cleanly. Service managers often send several signals, so signals within a
-second count as one; a later one exits immediately (`stop_signals.py`). A separate thread writes the log
-(`broker/environment/output.py`), so a blocked log pipe does not stop the broker.
+second count as one. A later signal makes the process exit immediately (`stop_signals.py`). A separate thread writes the
+log (`broker/environment/output.py`), so a blocked log pipe does not stop the broker.
 
-A node formats its own directories only if it is the only voter, or if `CLUSTER_ID` names the cluster. Otherwise it
-waits for the operator, because two nodes could each form a cluster of their own. A node never starts a new cluster in
-directories that have topics but no metadata log (`broker/node/lost_metadata.py`), because all of their partitions would
-be marked as stray.
+A node formats its own directories only if it is the only voter, or if `CLUSTER_ID` names the cluster. In all other
+cases the operator has to format them. If such nodes formatted themselves, two of them could each form a separate
+cluster. A node never starts a new cluster in directories that have topics but no metadata log
+(`broker/node/lost_metadata.py`), because all of their partitions would be marked as stray.
 
 Startup is fast because it imports little and compiles nothing: message classes and compression libraries load on first
 use. `tests/features/clients/test_start.py` lists the modules that a ready node must not have loaded.

@@ -8,16 +8,17 @@ before the schemas are checked, because the schema registry may need them.
 Whether a broker waits for the file before it reports ready depends on its data:
 
 - In a new cluster, which has no user topics, the broker waits until the file is applied. It waits even if its
-  directories are already formatted. Otherwise a restart could make the cluster ready without the file.
-- An empty broker that joins a cluster with topics waits for only one attempt.
+  directories are already formatted. Otherwise a restart after a failed attempt could make the cluster ready although
+  the file was never applied.
+- An empty broker that joins a cluster with topics waits for one attempt to apply the file, even if that attempt fails.
 - A broker that has user topics never waits, so that a bad file cannot keep data offline.
 
-With `--processes`, only the first node applies the file. The ready lines of all nodes wait for that, but `/readyz`
-waits only on the first node.
+With `--processes`, only the first node applies the file. If the first node waits for the file, the ready lines of all
+nodes wait too. But only the first node's `/readyz` waits.
 
-Once the file has been applied, the broker changes nothing more, and only keeps the reported status accurate. It
-compares the file with the cluster whenever the file is edited. If they differ, it compares them again after metadata
-changes, because someone may have run `barnabas apply`.
+Once the file has been applied, the broker makes no further changes to the cluster. It only reports whether the cluster
+still matches the file, and compares the two whenever the file is edited. While they differ, it also compares them after
+metadata changes, because someone may have run `barnabas apply`.
 """
 
 from __future__ import annotations
@@ -51,11 +52,11 @@ logger = logging.getLogger(__name__)
 
 COMMAND: Final = "apply-for-node"
 DELAYS_READINESS: Final = "BARNABAS_DELAYS_READINESS"
-"""An environment variable of the child process that applies the cluster file. It is set if the node does not report
-ready until that file has been applied.
+"""An environment variable that marks the child process which applies the cluster file. It is set if the node must not
+count as ready until the file has been applied.
 
-The container image's health check looks for a process with this variable, because there is no /readyz when metrics are
-off.
+The container image's health check cannot ask /readyz when metrics are off. So it looks for a process with this
+variable, to tell that the node is not ready yet.
 """
 RETRY_S: Final = 0.25
 RETRY_NEW_MAX_S: Final = 2.0
@@ -169,9 +170,9 @@ class ClusterFile:
     async def _until_outdated(self, report: ApplyReport) -> None:
         """Waits until the cluster file must be compared with the cluster again.
 
-        An edit of the file always ends the wait. If the file is not fully applied, the wait also ends when the metadata
-        changes, or after `RETRY_MAX_S`. That timeout catches schema changes, which this broker cannot see unless it has
-        a replica of the schema registry's topic.
+        An edit of the file always ends the wait. If the cluster does not match the file, the wait also ends when the
+        metadata changes, or after `RETRY_MAX_S`. The timeout is there for schema changes: they are not in the metadata,
+        and this broker may have no replica of the schema registry's topic.
         """
         clock = self._environment.clock
         differs, expiry_s = _state_of(report) is not ApplyState.APPLIED, clock.monotonic() + RETRY_MAX_S

@@ -1,4 +1,5 @@
-"""Detects a switch between `--processes`, where each node has its own folder, and a single node.
+"""Detects that the operator has added or removed `--processes`. With that option, each node keeps its data in its own
+subfolder. Without it, the only node uses the directory itself.
 
 After a switch, the node would find no data, format its directory, and hide the existing cluster behind an empty one. So
 it refuses to start and prints instructions. Apache Kafka has no counterpart.

@@ -1,10 +1,10 @@
 """Accepts new connections in batches.
 
-uvloop accepts one connection per listener and loop iteration, which on a busy node is some dozens per second. When many
-clients connect at once, the kernel's accept queue would then overflow. Clients would time out in that queue, and other
-nodes could not connect at all. So whenever the loop accepts a connection, the acceptor also accepts the connections
-queued behind it. The acceptor ignores errors, such as a lack of descriptors; the loop gets the same error on its next
-accept, and handles it.
+In each iteration of the event loop, uvloop accepts only one connection per listener. On a busy node, that is some
+dozens of connections per second. When many clients connect at once, the kernel's accept queue would then overflow.
+Clients would time out in that queue, and other nodes could not connect at all. So whenever the loop accepts a
+connection, the acceptor also accepts the connections queued behind it. The acceptor ignores errors, such as a lack of
+descriptors; the loop gets the same error on its next accept, and handles it.
 """
 
 from __future__ import annotations
@@ -21,8 +21,8 @@ BATCH_MAX: Final = 128
 also the smallest default length of the kernel's accept queue on any system.
 """
 UNOPENED_MIN: Final = 8
-"""How many sockets the acceptor may accept in one go even if the server has no room for more connections. The server
-then closes these sockets without serving them."""
+"""How many connections the acceptor may accept in one batch even if the server has used up its share of file
+descriptors. The server closes connections that it has no room for, without serving them."""
 
 ProtocolFactory = Callable[[], asyncio.BaseProtocol]
 

@@ -29,9 +29,9 @@ TURN_SHARE: Final = 0.25
 TURN_MAX_S: Final = 0.05
 """The maximum time spent on TLS handshakes per event loop iteration.
 
-A busy node has few iterations per second. If each gave the handshakes only `TURN_S`, very few would complete. So the
-handshakes get a share (`TURN_SHARE`) of the time that the iteration spent on other work: at least `TURN_S`, and at most
-this limit.
+The time for handshakes is normally a share (`TURN_SHARE`) of the time that the iteration spent on other work, and at
+least `TURN_S`. A fixed time would not do: a busy node has few iterations per second, and would complete very few
+handshakes.
 """
 OVERLOAD_AFTER_S: Final = 1.0
 OLDEST_EVERY: Final = 4

@@ -13,8 +13,8 @@ SLOW_SENDER_GRACE_S = 30.0
 SLOW_SENDER_MIN_BYTES_PER_S = 2000
 """The minimum rate at which a client must send a request that it has begun. Slower clients are disconnected.
 
-Normally a client may fall behind this rate by `SLOW_SENDER_GRACE_S` for each request. While other connections are
-waiting for request memory, it may fall behind by only `STALLED_S`.
+There is some tolerance. Normally a request may arrive `SLOW_SENDER_GRACE_S` seconds later than it would at this rate.
+While other connections are waiting for request memory, the tolerance is only `STALLED_S` seconds.
 """
 STALLED_S = 5.0
 """How many seconds a client that is sending a request may fall behind the minimum rate, `SLOW_SENDER_MIN_BYTES_PER_S`.
@@ -148,10 +148,10 @@ class IdleWheel:
 
     def close_silent(self, connections: Iterable[WatchedConnection]) -> None:
         """Closes each of `connections` that has had no activity for `STALLED_S`. Pass only connections that hold
-        request memory which other connections are waiting for.
+        request memory, and only while other connections are waiting for that memory.
 
-        Call this before `tick`, which advances this wheel's time. The inactivity is then measured only up to the
-        previous tick. So if the node itself has stalled since that tick, the peer is not blamed for it.
+        Call this before `tick`, which advances this wheel's time. Inactivity is then measured only up to the previous
+        tick. If the node itself has stalled since that tick, the stall does not count as the peer's inactivity.
         """
         for each in connections:
             if self.now_s - each.last_active_s >= STALLED_S:

@@ -4,18 +4,18 @@ If incomplete requests fill the memory and all reading stops, none of them can e
 the *turn*: the node reads its request beyond the memory limit. The sender keeps the turn until that request's memory is
 released.
 
-A slow sender would keep everyone waiting, so it is interrupted: at once if a fast sender waits, and after `TURN_S` if
-another slow sender waits. It loses little time, because its socket keeps buffering. A sender counts as fast until it is
-measured to be slow.
+A slow sender with the turn would keep everyone waiting, so the node takes the turn away. It does so at once if a fast
+sender is waiting, and after `TURN_S` if another slow sender is waiting. The interrupted sender loses little time,
+because the kernel keeps buffering its data. A sender counts as fast until it is measured to be slow.
 
 The bytes of an interrupted sender stay in memory, so several senders can be beyond the limit at once. These rules bound
 the excess:
 
 - All senders together may exceed the limit by the maximum request size.
-- Slow senders share half of that excess, in the order in which they began to wait. The first of them may always finish
-  its request.
-- If the sender with the turn needs more than is left, the node closes the connections of interrupted senders, newest
-  first.
+- Slow senders together may use half of that allowance, in the order in which they began to wait. The first slow sender
+  may always finish its request.
+- If the sender with the turn needs more than is left of the allowance, the node closes the connections of interrupted
+  senders, newest first.
 """
 
 from __future__ import annotations
@@ -65,11 +65,11 @@ class _Turn:
     """Whether this connection may keep reading beyond the request memory limit even if a connection with a faster
     client is waiting. A connection with a slow client gets this protection once per `SLOW_TURN_INTERVAL_S`."""
     missing_bytes_min: int
-    """The value of the reader's `missing_bytes` at which the node has to make room for the rest of the request.
+    """How far the reader's `missing_bytes` (the unread rest of its request) may fall before the node has to free
+    memory.
 
-    `missing_bytes` falls as the request arrives. When it falls below this value, all connections together exceed the
-    memory limit by more than the maximum request size. The node then closes other connections, whose large requests it
-    had interrupted.
+    All connections together may exceed the memory limit by the maximum request size. At this value, that allowance is
+    used up. To read on, the node closes other connections that hold partly read large requests.
     """
     checked_missing_bytes: int
     is_received: bool = False
@@ -103,11 +103,12 @@ class OverflowQueue:
             self._pass_turn()
 
     def on_memory_free(self, free_bytes: float) -> None:
-        """Resumes reading on connections that were waiting for request memory, until their requests would use up
-        `free_bytes`.
+        """Resumes reading on connections that were waiting for request memory. It resumes only as many as it takes for
+        their requests to fill `free_bytes`.
 
-        If all connections were resumed, they would fill the memory with incomplete requests again. But the resumed ones
-        may receive no data, and leave the memory unused. In that case a timer resumes the others a little later.
+        Resuming all of them would fill the memory with incomplete requests again. But the resumed connections may
+        receive no data, and leave the memory unused. In that case a timer resumes the remaining connections a little
+        later.
         """
         self._is_memory_full, self._turn = False, None
         self._missing_at_first.clear()

@@ -1,9 +1,12 @@
 """Keeps the probes of other nodes out of a server's metrics, limits and log.
 
 A probe connects, and closes without sending anything (`broker/cluster/peer_probes.py`). It cannot be recognized by its
-address, which it may share with a proxy or a client. So every new connection is held here until its first bytes arrive.
-Holding connections must not become a way around the server's limits. So a connection that sends nothing is handed to
-the server after a moment anyway. If many connections are already held, new ones are handed over at once.
+address, which it may share with a proxy or a client. So this filter holds every new connection until its first bytes
+arrive, and only then hands it to the server.
+
+The server's connection limits do not cover held connections, so holding is limited in two ways. A connection that sends
+nothing is handed over after a moment anyway. And if many connections are already held, new ones are handed over at
+once.
 """
 
 from __future__ import annotations

@@ -1,8 +1,10 @@
 """Limits on the number of connections and on their creation rate.
 
 At the node's or a listener's `max.connections`, new connections wait; above `max.connections.per.ip` they are rejected.
-Above `max.connection.creation.rate` they are delayed. Clients cannot lock out brokers: a dedicated inter-broker
-listener has only its own limits, and connections on other listeners are closed to make room for it.
+Above `max.connection.creation.rate` they are delayed.
+
+Clients cannot lock out brokers. If brokers have a listener of their own, the node-wide limits do not apply to it. When
+a broker's connection exceeds the node's maximum, a connection on another listener is closed instead.
 
 Counterpart: ConnectionQuotas, whose acceptors block while connections queue in the kernel. Here they are accepted and
 queued, so that disconnects are noticed and no listener blocks another.
@@ -161,8 +163,8 @@ class ConnectionQuota(Generic[G]):
     def excess(self) -> int:
         """The number of admitted connections above `max.connections`.
 
-        It can be positive after the limit was lowered, or because connections on the inter-broker listener are admitted
-        regardless.
+        The number can be positive for two reasons: the limit was lowered, or connections on the inter-broker listener
+        were admitted although the limit was reached.
         """
         limit = self.limits.max_connections
         return max(self.count - limit, 0) if limit >= 0 else 0
@@ -190,7 +192,8 @@ class RateLimiter:
         """Reserves a time for the next event, and returns the delay until then. If the delay would exceed
         `TURN_WAIT_MAX_S`, nothing is reserved and the result is infinity.
 
-        A `rate` of 0 is treated as one per second, because Kafka never delays a connection for more than a second.
+        `rate` is in events per second. A rate of 0 is treated as 1. That matches Kafka, which delays a connection by at
+        most a second even if the configured rate is 0.
         """
         rate = max(rate, 1)
         turn_s = max(self._next_s, now_s - 1.0 + 1.0 / rate)

@@ -1,8 +1,8 @@
 """The receiving half of a connection. It counts the connection's input against the node's memory limit for requests,
 and pauses reading from the socket when necessary.
 
-The input is the incomplete frame, the frames that have not started, the requests that handlers still hold, and the
-bytes inside the TLS layer. `request_memory.py` has the rules.
+The input that counts is: a frame that is still arriving, complete requests that have not started, requests that
+handlers still hold, and bytes inside the TLS layer. `request_memory.py` has the rules.
 """
 
 from __future__ import annotations

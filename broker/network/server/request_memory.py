@@ -11,7 +11,7 @@ As long as half of the memory is free, a request may get a buffer that is larger
 saves copies. The unused part of the buffer counts against the limit too, but is freed before any connection has to wait
 for memory.
 
-Counterpart: MemoryPool. It has no limit by default, and when it is full, all requests wait.
+Counterpart: MemoryPool. Kafka's pool has no limit by default. If it has a limit and is full, small requests wait too.
 """
 
 from __future__ import annotations

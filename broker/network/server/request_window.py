@@ -1,8 +1,9 @@
 """Limits the bytes of one connection's unanswered requests.
 
-A producer that is faster than the disk would otherwise queue 100 MB, and all other writes would wait for it. A fixed
-small limit would slow it down on a fast disk, where one sync covers many requests. So the limit grows while responses
-are quick, and shrinks when they are slow, like TCP's congestion window. Kafka reads one request at a time.
+Without a limit, a producer that is faster than the disk could queue 100 MB, and all other writes would wait behind that
+data. But a small fixed limit would slow the producer down on a fast disk, where one sync can cover many requests. So
+the limit grows while responses are quick, and shrinks when they are slow, like TCP's congestion window. Kafka needs no
+such limit, because it reads one request at a time.
 """
 
 from __future__ import annotations

@@ -25,19 +25,21 @@ seconds.
 """
 BYTES_MIN: Final = 32 << 10
 GROWTH_MAX: Final = 8
-"""The largest factor by which the response size limit grows after one response. A short transfer proves little, because
-many links let a burst pass above their rate.
+"""The largest factor by which the size limit for fetch responses grows after one quick response.
+
+One short transfer says little about a link's speed, because many links allow a short burst above their normal rate.
 """
 DELAYED_ACK_S: Final = 0.04
 """How long a consumer's kernel delays TCP acknowledgements while the application is not reading. This delay is
 subtracted from the measured round-trip time."""
 UNDERESTIMATE_MAX: Final = 3
-"""The largest factor by which subtracting `DELAYED_ACK_S` may reduce the measured round-trip time. For example, a
-measured 45 ms becomes 15 ms, not 5 ms.
+"""Limits a correction of the measured round-trip time: the corrected time is at least the measured time divided by this
+factor.
 
-The node cannot tell whether the 45 ms include a delayed acknowledgement, or are all network latency. If they are
-latency, the subtraction makes the link seem faster than it is, and fetch responses become too large. With this factor,
-a response then takes at most three times the target time, `RESPONSE_S`.
+A measurement may include a delayed TCP acknowledgement, so the node subtracts `DELAYED_ACK_S` from it. But the measured
+time may be all network latency. The subtraction then makes the link seem faster than it is, and fetch responses become
+too large. With this factor, a measured 45 ms becomes 15 ms, not 5 ms. A response then takes at most three times the
+target time, `RESPONSE_S`.
 """
 PAUSE_S: Final = 2.0
 """How long a consumer must go without fetching to count as paused. The time for transferring its last response is not
@@ -111,8 +113,8 @@ class ResponseLimit:
         - The consumer had not fetched for `PAUSE_S` when the connection closed.
         - The last transfer was fast enough for this limit. Otherwise the client may have timed out because its link has
           become slower.
-        - The consumer has received a response of at least `BYTES_MIN` on this connection. Otherwise what looks like a
-          pause may be a slow link behind a proxy.
+        - The consumer has received a response of at least `BYTES_MIN` on this connection. Until then, an apparent pause
+          may really be a proxy that is still passing a response on over a slow link.
         """
         size, transfer_s = info.acked_bytes - self._last.acked_bytes, _estimate_transfer_s(self._last, info)
         fits_link = transfer_s <= RESPONSE_S or size * RESPONSE_S / transfer_s >= self.max_bytes

@@ -1,7 +1,7 @@
 """Closes the connections whose SCRAM password or delegation token has been deleted or replaced.
 
-This is triggered by the metadata change, so it adds no check to requests. Apache Kafka keeps such connections open, and
-so does a node without `barnabas.sasl.revocation.enable`.
+A metadata change triggers the closing, so requests need no extra check. This happens only with
+`barnabas.sasl.revocation.enable`. Apache Kafka keeps such connections open.
 """
 
 from __future__ import annotations
