@@ -196,7 +196,8 @@ class Quorum:
     def may_start_election(self) -> bool:
         """Whether this node may start an election.
 
-        Every voter may. So may a removed voter, until it knows that its removal is committed.
+        A voter may, unless its log has lost records, or its log is empty and it may not create the cluster. So may a
+        removed voter, until it knows that its removal is committed.
 
         Suppose that a leader appends the record that removes itself, and loses the leadership before any other node has
         fetched that record. The other nodes still count it as a voter and ask for its vote. It refuses, because its log

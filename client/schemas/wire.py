@@ -76,8 +76,8 @@ def names_schema(data: bytes | None, headers: Headers, part: str) -> bool:
 def unframed(data: bytes, header: bytes | None = None) -> tuple[SchemaId, bytes] | None:
     """Splits a key or value in Confluent's wire format into its schema id and its payload.
 
-    The id comes from `header` if the header contains one, and otherwise from the data. Returns None if there is no id.
-    Raises SerializationError.
+    If the record has a schema `header`, the id comes from there, and a header without an id raises SerializationError.
+    Otherwise the id comes from the data. Returns None if the data has no id.
     """
     if header is None:
         schema_id = schema_id_in(data)
