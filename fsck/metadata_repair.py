@@ -1,4 +1,4 @@
-"""Repairs a metadata log if the node may do so on its own, and supplies cluster metadata to the repair of other logs.
+"""Repairs a metadata log if the node may do so on its own. Also supplies the cluster metadata for repairing other logs.
 
     a valid snapshot covers the damage     the damaged files are removed
     the node is only an observer           the whole log is removed, and fetched from the controllers
@@ -246,8 +246,8 @@ class _Planner:
         """Returns the files whose deletion repairs the metadata log, or None if deleting files would lose metadata.
 
         The result has the damaged snapshots. A damaged segment can be deleted too, if a valid snapshot covers all its
-        records. The log then starts at the next segment, so the result also has all earlier segments, and all snapshots
-        from before that new start.
+        records. The log then starts at the next segment. So the result also has all segments and snapshots from before
+        that new start.
         """
         metadata = self._metadata
         if metadata.is_beginning_lost or metadata.left_out or metadata.lacks_committed_end:

@@ -58,8 +58,9 @@ class SalvagedMetadata:
         covers are left out.
         """
         self.left_out = 0
-        """The number of metadata records that were skipped because they refer to something whose own record is lost,
-        such as a topic.
+        """How many metadata records were skipped because they depend on a lost record.
+
+        For example, a record may refer to a topic whose own record is lost.
         """
         self.is_beginning_lost = False
         """Whether the start of the log is missing and no snapshot covers it."""

@@ -8,8 +8,8 @@ Durability depends on the order of the effects. The quorum-state file is on disk
 the log is synced before its end offset counts towards a commit.
 
 Syncs are batched (group commit): only one runs at a time, and it covers everything appended before it began. In a
-quorum of one, the NoOpRecords of an idle controller wait up to five seconds for a sync, so that they can share one with
-later records.
+single-voter quorum, an idle controller's NoOpRecords wait up to five seconds for a sync. That lets them share a sync
+with later records.
 
 Unlike in Apache Kafka, a removed voter may still start an election until it knows that its removal is committed.
 `Quorum.may_start_election` explains why.

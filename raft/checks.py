@@ -57,8 +57,11 @@ def handle_common(
 ) -> bool | None:
     """Handles what every Raft response can contain: a newer epoch, a newly known leader, or a generic error.
 
-    Returns True if the next request may be sent immediately, False to back off, or None if the API's own handler must
-    process the response.
+    Returns:
+
+    - True if the next request may be sent immediately;
+    - False if the sender must back off;
+    - None if the API's own handler must process the response.
     """
     if leader_id is not None and not endpoints:
         endpoints = quorum.membership.voters.listeners(leader_id)  # from a version that does not name them

@@ -3,12 +3,12 @@
 The driver owns the log. It turns calls, requests, responses and timers into events, and passes them to the pure state
 machine (`quorum.py`). The state machine returns *effects*, such as writes and requests, for the driver to perform.
 
-The driver performs the effects strictly in order, so that nothing is sent or written before the state that it depends
-on is durable. While one effect waits for the disk, such as writing quorum-state or a fetched snapshot, all later
-effects wait too. The state machine can still process events during that wait. Log syncs are the exception, and delay no
-effect: appends go to the page cache immediately, and `syncing.py` makes them durable.
+The driver performs the effects strictly in order. So a message or a write never goes ahead before the state that it
+depends on is durable. While one effect waits for the disk, such as writing quorum-state or a fetched snapshot, all
+later effects wait too. The state machine can still process events during that wait. Log syncs are the exception, and
+delay no effect: appends go to the page cache immediately, and `syncing.py` makes them durable.
 
-An exception in a step or an effect is fatal, because the state machine may no longer match the log, and because a
+An exception in a step or an effect is fatal, for two reasons. The state machine may no longer match the log, and a
 failed fsync must not be retried. The driver then stops, and `on_fault` must stop the process. Counterparts in Kafka:
 KafkaRaftClientDriver, the outer parts of KafkaRaftClient.
 """
@@ -130,7 +130,7 @@ class Transport(Protocol):
 
 
 class NoTransport:
-    """The transport of a quorum of one, which has no peers."""
+    """The transport for a single-voter quorum, which has no peers."""
 
     async def send(self, node: Node, request: Message) -> Message:
         raise ConnectionError(f"no transport to reach {node}")
@@ -228,8 +228,8 @@ class RaftDriver:
     async def start(self) -> None:
         """Loads the Raft state from disk, and starts to take part in the quorum.
 
-        If this node is the only voter, it is the leader when this method returns, or at the latest when its first
-        records are synced.
+        If this node is the only voter, it may already be the leader when this method returns. At the latest, it becomes
+        the leader when its first records are synced.
         """
         assert self._quorum is None
         outline = self._log.outline()
@@ -538,8 +538,8 @@ class RaftDriver:
     async def _freeze_snapshot(self, raw: RawSnapshotWriter) -> None:
         """Makes a snapshot durable, after syncing the log up to the snapshot's offset.
 
-        The log is synced first, because recovery after a crash starts at the snapshot, and assumes that the log before
-        the snapshot is intact.
+        The log must be synced first. Recovery after a crash starts at the snapshot, and assumes that the log before the
+        snapshot is intact.
         """
         if self._started.synced_offset < raw.snapshot_id.offset:
             await self._syncer.wait_for(raw.snapshot_id.offset)
@@ -601,8 +601,9 @@ class RaftDriver:
 
     @property
     def _is_paused(self) -> bool:
-        """Whether this member has stopped its timers and rejects requests, because too many effects (actions that the
-        state machine has requested) wait for the disk.
+        """Whether this member is paused, because too many of the state machine's actions (effects) wait for the disk.
+
+        A paused member stops its timers and rejects requests.
 
         A leader never pauses, since it needs its timer to resign.
         """

@@ -323,8 +323,8 @@ def _handle_common(
 def on_request_failed(quorum: Quorum, event: ResponseArrived) -> None:
     """Handles a request that got no response.
 
-    If the request was a pre-vote, and the receiver runs a release that does not support pre-votes, this node becomes a
-    candidate at once.
+    The request may have been a pre-vote, sent to a node whose release does not support pre-votes. In that case, this
+    node becomes a candidate at once.
     """
     if event.error == ErrorCode.UNSUPPORTED_VERSION and isinstance(quorum.state, Prospective):
         quorum.transition_to_candidate()

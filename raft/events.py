@@ -1,7 +1,7 @@
 """The inputs (events), outputs (effects) and configuration of the Raft state machine.
 
 `Quorum.step(event, now)` returns a list of effects that must be performed strictly in order: that order is the
-durability contract. `PersistElection` and the snapshot effects must be on disk before any later effect is performed, so
+durability contract. `PersistElection` and the snapshot effects must be on disk before any later effect is performed. So
 a vote or an epoch is durable before it is sent. Only `SyncLog` is asynchronous: a `LogSynced` event reports its
 completion, and until then Raft does not count the records as stored.
 """

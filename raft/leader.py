@@ -118,8 +118,9 @@ class Leader:
 
     @property
     def majority_heard_ms(self) -> float:
-        """The last time at which a majority of voters had contacted this leader, either with a fetch or with their
-        votes in the election.
+        """The last time at which a majority of voters had contacted this leader.
+
+        Both a fetch and a vote in the election count as contact.
 
         Infinity for a sole voter, which is a majority by itself.
         """

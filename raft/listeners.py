@@ -6,7 +6,7 @@ A listener usually learns of a leader change at once. But if this node has becom
 have seen all records of earlier epochs. So it is notified only after it has read the new epoch's first record.
 
 If this node appended a batch itself, listeners get the original record objects. Any other batch is read from the log
-and decoded lazily, record by record, so that a large batch does not block the event loop. Counterparts in Kafka:
+and decoded lazily, record by record. That keeps a large batch from blocking the event loop. Counterparts in Kafka:
 RaftClient.Listener, ListenerContext, BatchReader.
 """
 
@@ -220,12 +220,10 @@ class ListenerContext:
             self._listener.on_leader_change(leader.leader_id, leader.epoch)
 
     async def _load_snapshot(self) -> bool:
-        """Moves the listener to a position from which it can read the log, if necessary. Returns whether that was
-        necessary.
+        """Moves the listener to a position from which it can read the log. Returns False if no move was needed.
 
-        It is necessary if the listener is new, or if the next record that the listener needs has been deleted. The
-        listener gets the latest snapshot, and continues after it. If there is no snapshot, the listener starts at
-        offset 0.
+        A move is needed if the listener is new, or if its next record has been deleted. The listener gets the latest
+        snapshot, and continues after it. If there is no snapshot, the listener starts at offset 0.
         """
         if self.next_offset >= max(0, self._source.log_start_offset):
             return False

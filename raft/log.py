@@ -1,8 +1,9 @@
 """Raft's view of the log: the outline that the state machine keeps, and the protocols that the driver uses.
 
-The state machine never touches the log. It keeps a `LogOutline` (offsets, epochs, snapshot ids) and updates it as it
-emits effects, so it always knows the state of the log after the pending effects. After appends, the driver asserts that
-the outline matches the real log. Counterparts in Kafka: RaftLog, LeaderEpochFileCache, ValidOffsetAndEpoch.
+The state machine never touches the log. It keeps a `LogOutline` (offsets, epochs, snapshot ids), and updates the
+outline whenever it emits an effect. So it always knows what the log will look like after the pending effects. After
+appends, the driver asserts that the outline matches the real log. Counterparts in Kafka: RaftLog, LeaderEpochFileCache,
+ValidOffsetAndEpoch.
 
     Invariants: start_offset <= end_offset; epochs and their start offsets ascend; if start_offset > 0, a snapshot
     covers it.
@@ -81,7 +82,7 @@ class LogOutline:
 
     @property
     def last_epoch(self) -> int:
-        """The epoch of the last record, or of the latest snapshot if the log is empty."""
+        """The last record's epoch. If the log is empty, this is the latest snapshot's epoch."""
         if self.epochs:
             return self.epochs[-1].epoch
         snapshot = self.latest_snapshot
@@ -253,8 +254,8 @@ class NoSpaceError(Exception):
 class ReplicatedLog(Protocol):
     """The metadata log on disk, as the Raft driver uses it.
 
-    Only the driver calls these methods. Some of them return a function to run later, a range of the log or a snapshot
-    file, and only these results may be used in other threads.
+    Only the driver calls these methods. Other threads may use only three kinds of results: functions to run later, log
+    ranges and snapshot files.
 
     A write that fails raises StorageError, and the log must not be used after that. An append may also raise
     NoSpaceError, and can then be retried.

@@ -33,8 +33,7 @@ class CommittedVoters(NamedTuple):
 
 
 class OutdatedVoterError(QuorumInvariantError):
-    """Raised on a node that believes it is the only voter, when it learns that the cluster's real quorum has other
-    voters.
+    """This node believed that it was the only voter, but has learned that the cluster's real quorum has other voters.
 
     The node must not be restarted automatically. It would serve clients from its outdated metadata until the next
     request from another voter arrives.
@@ -49,11 +48,10 @@ def add_committed_voters(quorum: Quorum, request: Message) -> None:
 
 
 def check_committed_voters(quorum: Quorum, request: Message) -> None:
-    """Raises OutdatedVoterError if this node believes that it is the only voter, but a request shows that other voters
-    have been added since.
+    """Raises OutdatedVoterError if a request shows that this node is no longer the only voter.
 
-    The caller must have checked that the request is from this cluster, and that this node is the only voter according
-    to its own log.
+    The caller must have checked two things: the request is from this cluster, and this node's own log lists it as the
+    only voter.
     """
     if not quorum.is_leader:
         return  # A follower that copies the log from its start passes through the first voter set.

@@ -196,13 +196,16 @@ class Quorum:
     def may_start_election(self) -> bool:
         """Whether this node may start an election.
 
-        A voter may, unless its log has lost records, or its log is empty and it may not create the cluster. So may a
-        removed voter, until it knows that its removal is committed.
+        Only a voter may. A removed voter counts as a voter until it knows that its removal is committed. Even a voter
+        may not start an election in these two cases:
 
-        Suppose that a leader appends the record that removes itself, and loses the leadership before any other node has
-        fetched that record. The other nodes still count it as a voter and ask for its vote. It refuses, because its log
-        is longer than theirs. If they have no majority without that vote, only the removed voter can win. Kafka does
-        not let a removed voter run, and its quorum stays without a leader in that case.
+        - The node's log has lost records.
+        - The node's log is empty, and the node is not allowed to create the cluster.
+
+        Suppose that a leader appends the record that removes it from the voters. It then loses the leadership before
+        any other node has fetched that record. The other nodes still count it as a voter and ask for its vote. It
+        refuses, because its log is longer than theirs. If they have no majority without that vote, only the removed
+        voter can win. Kafka does not let a removed voter run, and its quorum stays without a leader in that case.
         """
         if self.lost_end is not None or (not self._may_create_cluster and self.outline.end_offset == 0):
             return False
@@ -584,8 +587,8 @@ class Quorum:
     def transition_to_follower(self, epoch: int, leader_id: int, endpoints: Endpoints) -> None:
         """Makes this node a follower of the leader at `endpoints`.
 
-        This method may also be called on a node that already follows this leader in this epoch, but only if the node
-        has learned more of the leader's endpoints.
+        The node may already follow this leader in this epoch. In that case, call this method only if the node has
+        learned additional endpoints for the leader.
         """
         old = self.state
         assert leader_id != self.config.node_id and len(endpoints) > 0, (leader_id, endpoints)

@@ -92,7 +92,7 @@ class QuorumStateFile:
     def read(self) -> ElectionState | None:
         """Reads the quorum-state file.
 
-        Returns None if the file does not exist, which means that this node has never been in a quorum.
+        Returns None if the file does not exist. That means that this node has never been in a quorum.
         """
         if not self._files.exists(self._path):
             return None

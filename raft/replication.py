@@ -1,9 +1,13 @@
-"""Fetch and FetchSnapshot on the metadata log, at the leader and at followers and observers.
+"""Fetch and FetchSnapshot on the metadata log, for all roles: leader, follower and observer.
 
-A Fetch carries the follower's durable end offset and last epoch. The leader responds with records, with the point of
-divergence (the follower truncates there and fetches again), or with a snapshot to fetch instead. A fetch that finds
-nothing new stays pending until there are records, the high watermark advances, or it times out. Counterparts in Kafka:
-the Fetch and FetchSnapshot handlers of KafkaRaftClient, its fetchPurgatory, pollFollower.
+A Fetch carries the follower's durable end offset and last epoch. The leader responds with one of these:
+
+- records;
+- the point of divergence, where the follower truncates its log before it fetches again;
+- a snapshot to fetch instead.
+
+A fetch that finds nothing new stays pending until there are records, the high watermark advances, or it times out.
+Counterparts in Kafka: the Fetch and FetchSnapshot handlers of KafkaRaftClient, its fetchPurgatory, pollFollower.
 """
 
 from __future__ import annotations

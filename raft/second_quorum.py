@@ -41,8 +41,9 @@ _RESPONSES: Final[dict[type[Message], Callable[..., Message]]] = {
 
 
 def add_known_voters(quorum: Quorum, request: Message) -> Message:
-    """Adds two tagged fields to an outgoing Raft request, so that the receiver can detect that it wrongly believes it
-    is the only voter.
+    """Adds two tagged fields to an outgoing Raft request.
+
+    A receiver may wrongly believe that it is the only voter. These fields let it detect the mistake:
 
     - The voters that this node knows, with their directory ids. This field is left out of Vote and BeginQuorumEpoch
       requests, which already have the receiver's directory id.

@@ -76,8 +76,9 @@ class VoterDiscovery:
         self._moves = {key: (stored, moved) for key, (stored, moved) in self._moves.items() if moved != tried}
 
     def start_probes(self, now_s: float) -> list[Address]:
-        """Returns the bootstrap servers that should now be sent a probe, which is a request that asks for the
-        receiver's current address.
+        """Returns the bootstrap servers that should be probed now.
+
+        A probe is a request that asks for the receiver's current address.
 
         The result is empty in a quorum with static voters, whose addresses are in the configuration.
         """

@@ -255,7 +255,7 @@ class LogHistory(Generic[T]):
 
 
 class Membership:
-    """The history of the voter set and of kraft.version, up to the end of the log.
+    """Tracks how the voter set and kraft.version have changed, up to the log's end.
 
     As long as the log has no voter set, the static voters from the configuration apply.
     """
@@ -299,7 +299,7 @@ class Membership:
         return self._voters.at_or_before(offset)
 
     def was_voter_since(self, committed_offset: int, key: ReplicaKey) -> bool:
-        """Whether `key` is in the last committed voter set, or in any later voter set that is not committed yet.
+        """Whether `key` is in the last committed voter set or any later, uncommitted one.
 
         Records below `committed_offset` count as committed.
         """

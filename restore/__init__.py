@@ -4,8 +4,8 @@ the steps in order.
 Everything here works on `Files` and `ObjectStore`, and gets the time and its ids from the caller, so the simulator can
 run it.
 
-A restored node never talks to a node of the original cluster or of another restore. Such nodes refuse each other, and
-log the reason. Apache Kafka and Barnabas 0.1 make no such check.
+A restored node never talks to nodes from the original cluster, or to nodes from another restore. Such nodes refuse each
+other, and log the reason. Apache Kafka and Barnabas 0.1 make no such check.
 
 A controller that starts with a backup URL but without data may have lost its disk. It must not create an empty cluster
 in place of the old one. So if the URL holds a backup, or cannot be read, the controller waits to join a running cluster

@@ -1,4 +1,4 @@
-"""Recovers the intact batches from damaged parts of a backup, and keeps track of the offsets that a restore loses."""
+"""Recovers the intact batches from damaged parts of a backup. Also tracks which offsets a restore loses."""
 
 from __future__ import annotations
 
@@ -152,9 +152,10 @@ def _has_valid_checksums(data: bytes) -> bool:
 def _confirmed(batches: Sequence[RecordBatch], expected: Range) -> Iterator[RecordBatch]:
     """Yields the batches whose offset and leader epoch are plausible. The CRC covers neither field.
 
-    The offset is plausible if there is no gap to the previous or the next batch, or if the batch is at the start or end
-    of the `expected` range. The epoch is plausible if a neighbouring batch has the same epoch, or if the backup records
-    that epoch as the range's last.
+    - The offset is plausible if the batch adjoins a neighbouring batch without a gap. It is also plausible if the batch
+      begins or ends the `expected` range.
+    - The epoch is plausible if a neighbouring batch has the same epoch. It is also plausible if it equals the range's
+      last epoch, as recorded in the backup.
     """
     for number, batch in enumerate(batches):
         neighbours = [*batches[max(number - 1, 0) : number], *batches[number + 1 : number + 2]]

@@ -69,7 +69,7 @@ class Progress(msgspec.Struct, frozen=True):
     log_sizes: list[int] | None = None
     """The size in bytes of each restored log, or None until the download is complete.
 
-    If a resumed restore finds that a log is smaller than this, the log has lost data since the download, and must be
+    A resumed restore compares each log with this size. A smaller log has lost data since the download, and must be
     rejected.
     """
     losses: tuple[Loss, ...] = ()

@@ -3,8 +3,8 @@ lower any committed offset that lies beyond the end of its restored log.
 
 A consumer may outlive the original cluster, and may have read records that the backup lacks. Its position is then
 beyond the end of the restored log, and it would commit that position. Removing the consumer from its group forces it to
-join again, and to continue from the restored offsets. Group epochs are also raised by a large step, so that a delayed
-request of an old member cannot match a new epoch.
+join again, and to continue from the restored offsets. Group epochs are also raised by a large step. An old member's
+delayed request then cannot match a new epoch.
 
 Committed offsets need lowering only if the backup point is incomplete. In such a point, the backups of some partitions
 are older than the rest. `__consumer_offsets` can then have commits for records that those older backups lack.

@@ -17,8 +17,8 @@ def points_with_deleted_topics(
 ) -> Iterator[tuple[PointHeader, list[str] | None]]:
     """Yields each backup point with the names of the topics that were deleted since the previous point.
 
-    A deleted topic is listed even if a new topic has taken its name. The list is None if the cluster metadata of the
-    point, or of the previous point, is unreadable. If a point's header is unreadable, the point is skipped, and the
+    A deleted topic is listed even if a new topic has taken its name. The list is None if the cluster metadata is
+    unreadable in this point or in the previous one. If a point's header is unreadable, the point is skipped, and the
     next point is compared with the last readable one. Raises StoreError.
     """
     key, topics = "", dict[Uuid, str]() if numbers.start <= oldest else None

@@ -35,8 +35,10 @@ def abort_transactions_at_gaps(
     These are the transactions that are open where a range of missing offsets begins. The producer's next marker in the
     log is rewritten as an abort marker. If there is no next marker, the caller must append one.
 
-    Yields (producer id, loss) for each of these transactions. `open_before` maps producer ids to the first offsets of
-    the open transactions that began in the part of the log that is in tiered storage.
+    Yields (producer id, loss) for each of these transactions.
+
+    `open_before` has the open transactions that began in the log's remote part (in tiered storage). It maps each
+    producer id to the transaction's first offset.
     """
     gap_starts = {each.start for each in missing}
     spans = {producer_id: (offset, offset + 1) for producer_id, offset in open_before.items()}

@@ -1,4 +1,4 @@
-"""Turns the metadata of a backup point into that of the restored cluster.
+"""Builds the restored cluster's metadata from a backup point's metadata.
 
 Topics, settings, ACLs, users and quotas stay. Brokers, controllers and replica assignments are replaced. The result
 describes a cluster whose brokers have all stopped cleanly, with one replica of each partition in sync. Only that

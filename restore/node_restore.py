@@ -93,7 +93,7 @@ class NodeRestore:
         self.losses = Losses(skips_damage=skips_damage)
         self._holes: dict[str, list[Hole]] = {}
         self._may_repeat_writes = False
-        """Whether this download has resumed an interrupted attempt, and has not synced its files yet.
+        """Whether both hold: this download has resumed an interrupted attempt, and its files are not synced yet.
 
         The interrupted attempt may have written the same bytes, and failed to sync them. After a failed sync, a second
         sync can succeed without making the data durable. So while this is True, the data is also read back from the

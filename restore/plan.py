@@ -57,9 +57,7 @@ class RestorePlan(msgspec.Struct, frozen=True, kw_only=True):
     metadata_offset: int
     raft_epoch: int
     stale: tuple[tuple[Uuid, int], ...] = ()
-    """The partitions whose data is older than that of the other partitions, because the restored backup point is
-    incomplete.
-    """
+    """The partitions that have older data than the rest, because the restored backup point is incomplete."""
     commits: tuple[PreparedCommit, ...] = ()
     highest_schema_ids: dict[str, dict[str, int]] = {}
     """The highest schema id that counts as used, by registry topic and schema context.

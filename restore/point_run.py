@@ -98,7 +98,7 @@ class PointRun:
         return replay(point.decoded(point.encoded, with_sizes=True) for point in self.points)
 
     def partitions(self, keys: Iterable[PartitionKey]) -> Iterator[PartitionBackup]:
-        """Yields the state of each given partition at the last of these backup points, in the order of `keys`."""
+        """Yields each given partition's state at the last of these backup points. The order follows `keys`."""
         for some in self._groups(keys):
             found = replay(point.decoded(some, with_sizes=False) for point in self.points).partitions
             for key in some:

@@ -1,7 +1,7 @@
 """Turns the downloaded files of a partition into segments. Every step can be repeated after a crash.
 
-The download divides a log into files by size alone. Retention deletes only whole segments, so a file that spans more
-than `segment.ms` is split again here, at the offsets where a broker would have rolled a new segment. Each range of lost
+The download divides a log into files by size alone. But retention deletes only whole segments. So a file that spans
+more than `segment.ms` is split again here, wherever a broker would have rolled a new segment. Each range of lost
 offsets becomes a segment with one empty batch, so that consumers and followers can move past the gap.
 """
 
@@ -29,8 +29,9 @@ original log may have had far fewer, because compaction merges small segments.
 
 
 class Hole(NamedTuple):
-    """A byte range of a downloaded file that holds no batches, because the batches planned for it turned out to be
-    damaged in the backup.
+    """An empty byte range in a downloaded file.
+
+    The batches that were meant to fill it turned out to be damaged in the backup.
     """
 
     position: int
@@ -62,8 +63,8 @@ def write_segments(
 ) -> None:
     """Divides a partition's downloaded files into segments, and removes the other files of an earlier attempt.
 
-    `holes` maps the path of each downloaded file to the byte ranges that were left empty because of damage. Raises
-    ApiError for a damaged file.
+    `holes` maps each downloaded file's path to its empty byte ranges, which are caused by damage. Raises ApiError for a
+    damaged file.
     """
     span_ms = UNLIMITED
     if config.deletes_old_segments:

@@ -49,7 +49,7 @@ class BackupPoint:
         self.image = read_image(chain, self.header)
 
     def names(self, topic: str | None = None) -> list[TopicIdPartition]:
-        """Returns the partitions of one topic, or of all topics if `topic` is None."""
+        """Returns the topic's partitions. If `topic` is None, returns all partitions."""
         topics = (each for each in self.image.topics.by_id.values() if topic in (None, each.name))
         return [TopicIdPartition(each.id, each.name, number) for each in topics for number in each.partitions]
 
@@ -62,7 +62,8 @@ class BackupPoint:
     def read(self, reads: Iterable[Read[T]]) -> Iterator[list[tuple[RangeContent, T]]]:
         """Runs read requests against the object store, and yields one list for each request.
 
-        The list has the checked content and the destination of each backed-up range of batches that the request covers.
+        A request covers one or more batch ranges in the backup. The list has a pair for each range: (checked content,
+        destination).
         """
         return self.map(partial(read_ranges, self._store), reads)
 
@@ -89,8 +90,10 @@ def report_gaps(name: TopicIdPartition, backup: PartitionBackup, losses: Losses)
 
 
 def read_ranges(store: ObjectStore, read: Read[T]) -> list[tuple[RangeContent, T]]:
-    """Runs one read request against the object store. Returns the checked content and the destination of each backed-up
-    range of batches that the request covers.
+    """Runs one read request against the object store.
+
+    The request covers one or more batch ranges in the backup. Returns a pair for each range: (checked content,
+    destination).
 
     Damage is part of the result; StoreError is raised only if the store itself fails.
     """

@@ -7,16 +7,16 @@ epochs and the producer state of the last remote segment.
 A fork (an independent copy of the cluster) must not depend on remote segments, because the original cluster will delete
 them. So restoring a fork downloads the segments, and the fork's topics are no longer tiered.
 
-The remote segments are still there at restore time, because a cluster deletes a segment only after the last backup
-point that needs it has expired. To find that point, the cluster compares times. Three events make these times
-misleading: an earlier point was restored, a restore was undone, or the clock went back by over a minute. After such an
-event, no segment is deleted until every point from before the event has expired.
+The remote segments are still there at restore time. A cluster deletes a segment only after the last backup point that
+needs the segment has expired. To find that point, the cluster compares times. Three events make these times misleading:
+an earlier point was restored, a restore was undone, or the clock went back by over a minute. After such an event, no
+segment is deleted until every point from before the event has expired.
 
 Segments that the original cluster uploaded after the restored point stay in the bucket unused.
 
 In an incomplete backup point, some partitions have older data than the rest, and `__remote_log_metadata` may be one of
-them. The point then does not know the newest remote segments. If the backup lacks their records too, because the local
-log had already deleted them, those records are reported as damage.
+them. The point then does not know the newest remote segments. The backup may lack their records too, if the local log
+had already deleted them. Those records are then reported as damage.
 """
 
 from __future__ import annotations
@@ -85,7 +85,9 @@ class TieredPart(NamedTuple):
     """
     downloads: list[RemoteRange]
     open_transactions: dict[int, int]
-    """The first offset of each transaction that is open at the end of the tiered part, by producer id."""
+    """The transactions that are open where the tiered part ends. Maps each producer id to the transaction's first
+    offset.
+    """
     log_start_offset: int = 0
     """The restored log's start offset, if the first records in tiered storage are lost so that the log must start
     later. Otherwise 0.

@@ -1,9 +1,9 @@
 """Ends the transactions that were open at the backup point.
 
 A transaction in the state PREPARE_COMMIT is committed. All its records were acknowledged before it reached that state,
-so the backup point has them. Every other open transaction is aborted. Then all transactional ids are removed. That
-stops a producer that has outlived the original cluster from committing its open transaction, of which the backup has
-only the first part.
+so the backup point has them. Every other open transaction is aborted. Then all transactional ids are removed. This
+matters if a producer has outlived the original cluster. The backup has only the first part of its open transaction, so
+the producer must not be able to commit it.
 """
 
 from __future__ import annotations

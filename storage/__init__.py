@@ -21,8 +21,8 @@ How the log survives a crash:
   disk.
 - A clean shutdown flushes and closes all logs, writes the checkpoints, then `.kafka_cleanshutdown`. The next start
   removes that mark before it touches a log.
-- After an unclean shutdown, recovery reads every log from its recovery point, checks the batches, truncates after the
-  last valid one, and rebuilds indexes, producer state and leader epochs.
+- After an unclean shutdown, recovery reads every log from its recovery point, and truncates the log after the last
+  valid batch. It also rebuilds the indexes, the producer state and the leader epochs.
 - Missing offsets are legal in every log, because Apache Kafka may have compacted it. A rolled segment is marked as
   unsealed until it is synced, so recovery can tell a torn write from a compaction gap. A time index without its segment
   shows that the segment's file was lost.

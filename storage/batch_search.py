@@ -99,8 +99,8 @@ def end_of_batches(file: File, position: int, end: int, next_offset: int) -> tup
 
 
 def end_of_first_record(file: File, position: int, end: int, offset: int, wait: bool) -> int | None:
-    """Finds the first batch that is sure to contain a record at or after `offset`, and returns the file position where
-    that batch ends. Returns None if there is no such batch between the file positions `position` and `end`.
+    """Finds the first batch that is sure to contain a record at or after `offset`. Returns the file position where that
+    batch ends. Returns None if there is no such batch between the file positions `position` and `end`.
 
     Transaction markers do not count as records, so the search skips them. But a compacted log can have a long run of
     markers, and skipping them all would be slow. So once the search has covered `_SEARCH_BYTES`, it accepts a marker
@@ -132,9 +132,10 @@ def end_of_first_record(file: File, position: int, end: int, offset: int, wait: 
 
 
 def find_last_gap(batches: Buffer, next_offset: int) -> int:
-    """Returns the base offset of the batch that follows the last offset gap in `batches`, or 0 if there is no gap.
+    """Finds the last offset gap in `batches`, and returns the base offset of the batch after it. Returns 0 if there is
+    no gap.
 
-    The first batch is expected at `next_offset`. The batches must be whole, valid and of the current format.
+    The first batch is expected at `next_offset`. The batches must be whole and valid, and must use the current format.
     """
     position = gap_end = 0
     while position < len(batches):

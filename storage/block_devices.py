@@ -20,7 +20,7 @@ def is_same_disk(first: str | Path, second: str | Path) -> bool:
 
 
 def find_disks(device: int, folder: str | Path, root: Path = _ROOT) -> set[str]:
-    """Returns identifiers of a folder's file system, and of the disks that store this file system.
+    """Returns identifiers for a folder's file system and its underlying disks.
 
     `device` is the folder's device number. `root` is the directory that contains /sys, /proc and /dev.
     """

@@ -8,9 +8,9 @@
                                                                         directory.id
     .kafka_cleanshutdown                                                {"version":0,"brokerEpoch":N}
 
-The formats are Kafka's. Decoding raises DecodeError for anything else, except that an empty checkpoint file, which
-Kafka creates, has no entries. Kafka's counterparts: CheckpointFile, PartitionMetadataFile, MetaProperties,
-CleanShutdownFileHandler; KIP-516, KIP-853, KIP-858, KIP-966.
+The formats are Kafka's. Decoding raises DecodeError for anything else. The exception is an empty checkpoint file, which
+Kafka creates; it is decoded as having no entries. Kafka's counterparts: CheckpointFile, PartitionMetadataFile,
+MetaProperties, CleanShutdownFileHandler; KIP-516, KIP-853, KIP-858, KIP-966.
 """
 
 from __future__ import annotations

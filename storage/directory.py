@@ -9,13 +9,15 @@
 A folder is a log only if it has the files of one; see log_folders.py.
 
 `LogDirectories` maps partitions to logs across all directories, except for the metadata log. It starts no threads:
-blocking work is returned as a job, which the caller runs on an executor and completes on the owner's thread. The jobs
-that write a directory's checkpoints (CheckpointJob, LoadJob) must run in the order in which they were created, so each
+blocking work is returned as a job, which the caller runs on an executor and completes on the owner's thread.
+CheckpointJob and LoadJob write a directory's checkpoints, and must run in the order of their creation. So each
 directory has its own queue (lane) in the executor.
 
 Recovery trusts the checkpoints, so a checkpoint on disk must never be ahead of its log. A checkpoint is therefore
-rewritten before a log is truncated below the checkpointed offset (`checkpoint_before_truncation`), and before a log is
-created under the name of an earlier one (`begin_create`).
+rewritten at two moments:
+
+- before a log is truncated below the checkpointed offset (`checkpoint_before_truncation`);
+- before a log is created under the name of an earlier one (`begin_create`).
 
 A directory that fails goes offline with all its logs; the others continue. Kafka's counterpart: LogManager; KIP-112,
 KIP-858.
@@ -128,7 +130,7 @@ class LogDirectories:
         """
         self.stray_directories: list[str] = []
         self.leftover_files: list[str] = []
-        """The paths of stale segment files that were moved out of their logs' folders.
+        """The paths to which stale segment files were moved from their logs' folders.
 
         Copying a folder twice can leave such files; see damage/leftover_segments.py.
         """
@@ -377,8 +379,10 @@ class LogDirectories:
         return jobs
 
     def _load_manifest(self, directory: LogDirectory) -> None:
-        """Reads the directory's saved list of segments (the manifest). Segments that the node was deleting when it
-        crashed are dropped from the list, so that they do not seem lost.
+        """Reads the directory's saved list of segments (the manifest).
+
+        The node may have crashed while it was deleting segments. Those segments are dropped from the list, so that they
+        do not seem lost.
 
         These segments are recognized by their `.deleted` files. Loading the logs removes those files, so call this
         first.

@@ -69,9 +69,7 @@ class LogDirectory:
         self.manifests: dict[TopicPartition, LogManifest] = {}
         self.broker_epoch = NO_EPOCH
         self.changes = 0
-        """A counter that is incremented whenever the data for the checkpoints or for the saved list of segments (the
-        manifest) changes.
-        """
+        """Counts the changes to the data that goes into the checkpoints or the manifest (the saved segment list)."""
         self.requested_changes = 0
         """The value of the counter `changes` when the latest checkpoint job was created."""
         self.written_changes = -1
@@ -138,8 +136,9 @@ class LogDirectory:
         self.gone[topic_partition] = self.gone_number
 
     def keep_missing(self, name: TopicPartition) -> None:
-        """Keeps the checkpoint entries of a log that was not found at startup, so that the next start and fsck also
-        report the log as missing.
+        """Keeps the checkpoint entries of a log that was not found at startup.
+
+        The next start and fsck then report the log as missing too.
         """
         end_offset, start_offset = self.missing[name]
         self._note(self.recovery_points, name, end_offset)

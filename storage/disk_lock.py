@@ -57,8 +57,9 @@ class DiskLock:
 
     @classmethod
     def holder_of(cls, path: str) -> int | None:
-        """Returns the id of the process that holds the lock, 0 if that process is not visible (as from another
-        container), or None if the lock is free.
+        """Returns the id of the process that holds the lock, or None if the lock is free.
+
+        Returns 0 if that process is not visible, for example because it runs in another container.
 
         The query does not take the lock, so it never gets in the way of a process that wants the lock.
         """

@@ -67,7 +67,7 @@ class DiskSpace:
         """The free bytes at the last measurement, or None if unknown."""
         self.is_full = False
         self.is_low = False
-        """Whether the disk is full, or so nearly full that the next batch may be refused.
+        """Whether the disk has so little free space that the next batch may be refused.
 
         The files of deleted segments and logs are then removed without the usual delay.
         """

@@ -1,7 +1,7 @@
-"""Times the syncs and blocking writes in a log directory, to tell a disk that hangs from one that is slow or busy.
+"""Times the syncs and blocking writes in a log directory. The times distinguish a hanging disk from a slow or busy one.
 
-Each call is timed separately, by the thread that makes it. So the time that a job waits in a queue does not count, and
-a job with many syncs does not look like one long sync.
+Each call is timed separately, by the thread that makes it. So a job's wait in a queue does not count. Nor does a job
+with many syncs look like one long sync.
 
 Appends on the event loop need no timer. If such an append hangs, the node stops sending heartbeats, and the controller
 fences it.
@@ -57,8 +57,8 @@ class DiskTimer:
     def time_write(self, write: Callable[[], T]) -> T:
         """Runs `write`, and records its start time so that a write that hangs can be noticed.
 
-        `write` may make several syncs, which are timed too. The start time is reset at each of them, so a job with many
-        quick syncs does not look like one call that hangs.
+        `write` may make several syncs, which are timed too. Each sync resets the start time. So a job with many quick
+        syncs does not look like one hanging call.
         """
         thread = get_ident()
         is_nested = thread in self._started_s

@@ -94,8 +94,8 @@ class LeaderEpochs:
         """Returns where a leader epoch ends, for an OffsetsForLeaderEpoch response. Returns (-1, -1) if that is
         unknown.
 
-        If the log does not have `epoch`, the closest earlier epoch is used. For example, if epoch 2 starts at offset 0
-        and epoch 5 at offset 100, then the result for epoch 4 is offset 100 with epoch 2.
+        If the log does not have `epoch`, the closest earlier epoch is used. For example, suppose that epoch 2 starts at
+        offset 0, and epoch 5 at offset 100. The result for epoch 4 is then offset 100 with epoch 2.
         """
         epochs = self._epochs
         if epoch == UNDEFINED_EPOCH:

@@ -141,8 +141,8 @@ def remove_cleaned(files: Files, directory: str) -> None:
     """Removes the `.cleaned` files that an unfinished compaction pass has left in an open log's folder.
 
     These files must be gone before the next pass swaps in its segments. Suppose that one file remains, and the node
-    crashes during that swap. The next start would take the old file as a sign that the new pass was unfinished, and
-    would wrongly discard all `.swap` files with later offsets.
+    crashes during that swap. The next start would find the old file, and conclude that the new pass was unfinished. It
+    would then wrongly discard all `.swap` files with later offsets.
     """
     with suppress(FileNotFoundError):  # The log has been deleted, or is on its way to another name.
         for name in leftovers_among(files, directory, files.list_dir(directory)):
@@ -199,16 +199,17 @@ def _end_of_swap(files: ReadableFiles, directory: str, name: str) -> int:
 
 
 def split_overflowing(files: Files, directory: str, base_offsets: Sequence[int]) -> Iterator[list[str]]:
-    """Splits each segment whose offset range exceeds the index limit of 2^31, and yields the names of the new, smaller
-    segment files (the pieces). The caller must swap the pieces in before it continues the iteration. `base_offsets` are
-    the base offsets of all segments, in order.
+    """Splits each segment whose offset range exceeds the index limit of 2^31.
+
+    Yields the names of the new, smaller segment files (the pieces). The caller must swap the pieces in before it
+    continues the iteration. `base_offsets` are the base offsets of all segments, in order.
 
     Compaction by Apache Kafka before 1.1 could merge such distant offsets into one segment (KAFKA-6264). Appends never
     create such segments, because they roll first. So a segment is checked only if the next segment's base offset is
     more than 2^31 higher.
 
-    The pieces are written as .cleaned files and become .swap files from the last to the first, so that a crash
-    anywhere leaves either the old segment or all of the pieces; see log_loader.py. Kafka's counterpart:
+    The pieces are written as .cleaned files, and then renamed to .swap files, last piece first. So a crash at any point
+    leaves either the old segment or all pieces; see log_loader.py. Kafka's counterpart:
     LocalLog.splitOverflowedSegment.
     """
     for base_offset, following in pairwise(base_offsets):

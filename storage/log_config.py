@@ -33,7 +33,7 @@ class LogConfig(msgspec.Struct, frozen=True, kw_only=True):
     """Whether remote.storage.enable is set. The oldest segments may then be in remote storage only.
 
     A tiered log's start offset and leader epochs must be changed with care. The leader uses them to find the remote
-    segments, and deletes every remote segment that lies before the log start offset or before the first epoch.
+    segments. It deletes every remote segment that lies before the log start offset or before the first epoch.
     """
     has_remote_store: bool = False
     """Whether this node can use remote storage.

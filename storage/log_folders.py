@@ -1,7 +1,7 @@
 """Tells the folder of a log from a user's folder, and keeps users' files in place when a log goes away.
 
-A name such as `2024-01` does not make a folder a partition; only its files do. There is no marker file, so the folders
-of Apache Kafka and of earlier releases are recognized too.
+A name such as `2024-01` does not make a folder a partition; only its files do. There is no marker file, so folders
+written by Apache Kafka or by earlier releases are recognized too.
 
     files of a log   other files
     no               no            empty: a log only if a checkpoint lists it

@@ -4,9 +4,9 @@ The steps are, in order:
 
 - Operations that a stop has interrupted, such as a compaction, are finished or undone. Segments whose offsets are too
   far apart for an index are split (both in leftovers.py).
-- The log's end is found. After a clean shutdown, only the end of the last segment is read. After a crash, the segments
-  from the recovery point on are scanned (recovery.py), since only the offsets below it are known to be synced. The log
-  ends where its valid batches end, and the rest is deleted.
+- The log's end is found. After a clean shutdown, only the end of the last segment is read. After a crash, only the
+  offsets below the recovery point are known to be synced. So the segments from there on are scanned (recovery.py). The
+  log ends where its valid batches end, and the rest is deleted.
 - The leader epochs and the producer state are updated to that end.
 
 Damage to synced records never shortens the log. The damaged offsets are marked as a hole, which a repair can fill from
@@ -492,7 +492,7 @@ class LogLoader:
     def _sync_roll_at(self, recovery_point: int, segments: list[Segment]) -> None:
         """Syncs the log's folder if the previous process may have died between a segment roll and the next flush.
 
-        In that case, the new segment's file name may not be on disk yet, and a power failure would make the previous
+        In that case, the new segment's file name may not be on disk yet. A power failure would then make the previous
         segment active again. But this node is about to list the previous segment as closed in its saved list of
         segments (the manifest). The sync makes sure that the segment stays closed.
 
@@ -589,9 +589,10 @@ def _seam_problem(next_offset: int, following: int | None, *, is_unsealed: bool)
     """Checks that two consecutive segments fit together, and returns a description of the problem, or None.
 
     The first segment's batches end at `next_offset`, and the second segment begins at `following`. An overlap is always
-    a problem. A gap normally comes from compaction, and is fine. But if the first segment was not synced after its roll
-    (`is_unsealed`), the gap means that a power failure has lost the segment's unsynced batches. Such a gap must not
-    stay in the log, because no replica would notice it.
+    a problem. A gap normally comes from compaction, and is fine.
+
+    But the first segment may not have been synced after its roll (`is_unsealed`). A gap then means that its unsynced
+    batches were lost in a power failure. Such a gap must not stay in the log, because no replica would notice it.
     """
     if following is None or next_offset == following:
         return None

@@ -128,9 +128,9 @@ def confirmed_start_offset(directory: str, checkpointed: int, epochs: LeaderEpoc
     """Returns the log start offset to use after a clean shutdown. This is `checkpointed`, unless that value looks
     damaged.
 
-    The checkpoint has no checksum, and a value that is too high would make all replicas delete records. So the
-    checkpointed value is compared with the start of the first leader epoch, which equals the log start offset after a
-    clean shutdown. The lower of the two is returned.
+    The checkpoint has no checksum, and a value that is too high would make all replicas delete records. After a clean
+    shutdown, the first leader epoch starts at the log start offset. So the checkpointed value is compared with that
+    epoch's start. The lower of the two is returned.
     """
     earliest = epochs.earliest
     if earliest is None or checkpointed <= earliest.start_offset:

@@ -37,9 +37,10 @@ class LogSlice:
     ) -> None:
         """Creates a slice of the segment `segments[number]`. `segments` are the log's segments at the time of the read.
 
-        `first_offset` is the base offset of the first batch. For an empty slice it is the requested offset, or the end
-        of the requested range if the log has no batch in that range. If the slice finds signs of damage, it calls
-        `suspect` with an offset in the affected segment.
+        `first_offset` is the base offset of the first batch. For an empty slice, it is normally the requested offset.
+        But if the log has no batch in the requested range, it is that range's end.
+
+        If the slice finds signs of damage, it calls `suspect` with an offset in the affected segment.
         """
         self.file = file
         self.position = position

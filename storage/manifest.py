@@ -73,8 +73,9 @@ class LogManifest(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """When the last tombstone in the compacted part of the log expires; 0 if there is none, and None if unknown."""
 
     def without_deleted(self, names: Collection[str]) -> LogManifest:
-        """Returns a copy of this entry without the segments that the node was deleting or replacing when it stopped, so
-        that they are not reported as lost.
+        """Returns a copy of this entry that omits segments whose deletion or replacement was under way.
+
+        The node may have stopped in the middle of that work. Such segments must not be reported as lost.
 
         `names` are the file names in the log's folder.
         """

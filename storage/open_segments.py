@@ -10,7 +10,7 @@ limits:
 
 All logs of a node share one `OpenSegments`. Several threads use it without a lock, because every step is one dictionary
 operation. At worst, a race closes a file early or late. That cannot break a read in progress: closing only drops the
-segment's reference to the file, and the descriptor stays open as long as a reader has a reference too (files.py).
+segment's reference to the file. The descriptor stays open as long as a reader has a reference too (files.py).
 """
 
 from __future__ import annotations

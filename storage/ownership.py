@@ -19,8 +19,9 @@ from typing import Final
 _MODE: Final = 0o644
 _FOLDER_FLAGS: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC
 _FIXED_OWNERS: Final = frozenset({errno.EPERM, errno.EACCES, errno.EINVAL, errno.ENOSYS, errno.ENOTSUP})
-"""The errors that `chown` raises on file systems that do not let root set the owner, such as FAT, NFS with root_squash,
-and mounts in user namespaces.
+"""The errors from `chown` that mean that even root cannot set the owner on this file system.
+
+Examples are FAT, NFS with root_squash, and mounts in user namespaces.
 """
 
 

@@ -1,13 +1,13 @@
-"""Snapshots of the producers of a log: the files `<end offset>.snapshot` beside its segments.
+"""Snapshots of a log's producer state: the files `<end offset>.snapshot` beside its segments.
 
     version int16 = 1 | crc uint32 | count int32 | { producer_id int64 | epoch int16 | last_sequence int32
     | last_offset int64 | offset_delta int32 | timestamp int64 | coordinator_epoch int32
     | current_txn_first_offset int64 }*
 
-The CRC-32C covers the rest of the file. An entry keeps only the last batch of its producer, so after a restart, a retry
-of an older batch is looked up in the log (retried_batches.py). A file that is torn or damaged is removed; the state is
-then rebuilt from an older snapshot and the log. Kafka's counterpart: ProducerStateManager's readSnapshot and
-writeSnapshot, SnapshotFile, the message ProducerSnapshot.
+The CRC-32C covers the rest of the file. An entry keeps only its producer's last batch. So if the producer retries an
+older batch after a restart, that batch is looked up in the log (retried_batches.py). A file that is torn or damaged is
+removed; the state is then rebuilt from an older snapshot and the log. Kafka's counterpart: ProducerStateManager's
+readSnapshot and writeSnapshot, SnapshotFile, the message ProducerSnapshot.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ def encode_snapshot(entries: Iterable[ProducerStateEntry]) -> bytes:
 
 
 def decode_snapshot(data: bytes, keep: Callable[[ProducerStateEntry], bool] | None = None) -> list[ProducerStateEntry]:
-    """Decodes a snapshot. Raises DecodeError if it is torn, damaged or of another version."""
+    """Decodes a snapshot. Raises DecodeError if it is torn or damaged, or has another version."""
     start = _HEADER.size + _COUNT.size
     if len(data) < start:
         raise DecodeError(f"the producer snapshot is too short ({len(data)} bytes)")
@@ -191,7 +191,7 @@ class ProducerSnapshots:
         """Deletes the producer snapshots that belong to no segment. A snapshot belongs to the segment whose base offset
         is in the snapshot's name.
 
-        There is one exception. A clean shutdown writes a snapshot at the log end offset, so the newest snapshot is kept
+        There is one exception. A clean shutdown writes a snapshot at the log end offset. So the newest snapshot is kept
         if it lies beyond the last segment's base offset.
         """
         self.reload()

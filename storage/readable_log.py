@@ -71,9 +71,9 @@ class ReadableLog:
     directory: str
     damage: DamageState
     _last_check = (-1, 0)
-    """The offset that `check_last_read` last checked, and the number of consecutive calls that saw that offset."""
+    """A pair: the offset that `check_last_read` last checked, and how many calls in a row saw that offset."""
     last_read_offset: int | None = None
-    """The start offset of the latest read that was not at the end of the log, or None.
+    """The offset at which the latest read began, or None. Reads at the log's end do not count.
 
     A consumer that is stuck at a damaged batch keeps reading the same offset. So `check_last_read` checks the batches
     at this offset.
@@ -299,11 +299,12 @@ class ReadableLog:
         return LogSlice(None, 0, 0, first_offset=offset, segments=segments, number=number, directory=self.log_dir)
 
     def start_of_gap(self, offset: int) -> int:
-        """Returns the first offset of the offset gap that contains `offset` or ends just before it. Returns `offset`
-        itself if there is no such gap in the active segment.
+        """Returns where an offset gap begins, given an `offset` inside the gap or directly after it.
 
-        For example, if one batch ends with offset 9 and the next begins at 20, the result is 10 for the offsets 10 to
-        20. This may block on the disk.
+        Returns `offset` itself if there is no such gap in the active segment.
+
+        For example, one batch ends with offset 9, and the next begins at 20. For any `offset` from 10 to 20, the result
+        is 10. This may block on the disk.
         """
         segment = self.segments[-1]
         with suppress(OSError, ApiError):

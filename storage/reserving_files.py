@@ -3,7 +3,7 @@
 Each log directory holds some space in reserve, in a placeholder file. When a write finds the disk full, the wrapper
 shrinks that file and repeats the write.
 
-The space is released in small steps, because the program that has filled the disk may take any free space that is left
+The space is released in small steps. Otherwise, the program that has filled the disk might take the space that is left
 over. The metadata log and the directory's checkpoints are essential, and may use the whole reserve. Indexes and the
 other small files of partitions may use half. Records of partitions and metadata snapshots get none.
 """

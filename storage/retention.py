@@ -76,8 +76,9 @@ def count_deletable(
 
 
 def expiry_period(segment: Segment, config: LogConfig) -> int:
-    """Divides time into periods of a tenth of retention.ms, and returns the number of the period that contains the
-    segment's largest timestamp. Segments of the same period expire at about the same time.
+    """Returns the number of the time period that contains the segment's largest timestamp.
+
+    Each period lasts a tenth of retention.ms. Segments of the same period expire at about the same time.
 
     A segment expires only when its newest record does, so merging segments delays the expiry of their older records. To
     limit that delay, compaction merges only segments of the same period. Kafka has no such rule, and keeps merging

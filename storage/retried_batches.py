@@ -1,4 +1,5 @@
-"""Reads a producer's recent batches from the log, to recognize the retry of a batch that the producer snapshot lacks.
+"""Reads a producer's recent batches from the log, to recognize retries of batches that are not in the producer
+snapshot.
 
 A snapshot has one batch per producer, but five may be unacknowledged when a node stops. Apache Kafka rejects a retry of
 any of the earlier four as out of order. That is fatal to librdkafka, and the Java producer writes those batches again
@@ -19,7 +20,7 @@ from storage.readable_log import floor_of
 from storage.segment import Segment
 
 SEARCHED_BYTES_MAX: Final = 32 << 20
-"""The most bytes of a log that are searched for the original of a retried batch.
+"""How many log bytes are searched, at most, to find the original of a retried batch.
 
 A limit is needed because appends wait during the search. A short search is enough, because a producer's in-flight
 batches lie close to each other in the log.

@@ -1,9 +1,9 @@
-"""Makes sure that the data found by log recovery is really on disk, in case an earlier sync of it has failed.
+"""Makes sure that the data found by log recovery is really on disk, even if an earlier sync has failed.
 
 When a sync fails, Linux marks the pages as clean and keeps them in the page cache. They can still be read, even by a
 new process, and every later sync succeeds without writing them. They are gone after the next reboot. A process can be
-killed between a failed sync and recording that failure, so only a clean shutdown rules out a failed sync. After any
-other stop, the data beyond the recovery point goes through these steps:
+killed after a sync fails, but before it records the failure. So only a clean shutdown rules out a failed sync. After
+any other stop, the data beyond the recovery point goes through these steps:
 
 1. The data is written again in place. That is cheap, needs no space, and is enough on XFS and Btrfs.
 2. The data is synced, and read back from the disk, bypassing the page cache. This check is for ext4, which may still
@@ -18,7 +18,7 @@ On a full copy-on-write file system, step 1 can fail for lack of space. Step 2 m
 the read from the page cache. So after such a failure, the data counts as unsynced until a flush has written it.
 
 Dropping the cached pages, truncating, or writing with O_DIRECT would also work on ext4. But the cache may hold the only
-copy of acknowledged records, and each of these methods discards that copy before the data is on disk.
+copy of acknowledged records. Each of these methods discards that copy before the data is on disk.
 
 Step 2 waits for the disk, which delays the start. So if no disk failure is known, a starting node reads back only as
 much as its `CheckBudget` allows. For the remaining logs, the first flush does step 2 before it moves the recovery
@@ -60,8 +60,9 @@ _WRITE_ERRORS: Final = UNREADABLE | DISK_FULL
 
 
 class CheckBudget:
-    """The number of bytes that a starting node may read back from one log directory, to verify that the data found by
-    crash recovery is on the disk.
+    """How many bytes a starting node may read back from one log directory.
+
+    The node reads data back after crash recovery, to verify that the data is on the disk.
 
     Threads share the budget without a lock. At worst, a race lets one more log be checked.
     """
@@ -89,8 +90,9 @@ run state file (broker/node/run_state.py) still exists. A node removes that file
 
 
 def choose_check_budget(files: Files, log_dir: str) -> CheckBudget:
-    """Returns how much data a starting node may read back in a log directory, to verify that the data found by crash
-    recovery is on the disk.
+    """Returns how much data a starting node may read back from a log directory.
+
+    The node reads data back after crash recovery, to verify that the data is on the disk.
 
     After a disk failure, all recovered data must be verified, so the budget is unlimited. A node records such a failure
     by removing its run state file (broker/node/run_state.py). So the budget is limited only if that file still exists.
@@ -130,14 +132,16 @@ def clear_old_errors(files: Files, directory: str, names: Iterable[str]) -> None
 
 
 class NoSpaceForCopyError(OSError):
-    """A file must be replaced by a copy because its data did not reach the disk, but there is no space for the copy.
-    The file is unchanged.
+    """There is no space to copy a file.
+
+    The file's data did not reach the disk, so a copy must replace the file. The file is unchanged.
     """
 
 
 class RewrittenData:
-    """Tracks the data of one log that crash recovery has written again, until that data has been read back from the
-    disk and verified.
+    """Tracks the data that crash recovery has written again in one log.
+
+    The data is tracked until it has been read back from the disk and verified.
     """
 
     def __init__(self, files: Files) -> None:
@@ -150,7 +154,7 @@ class RewrittenData:
         """
         self._size = 0
         self._is_refused = False
-        """Whether rewriting the recovered data in place, or syncing it, has failed because the disk is full."""
+        """Whether a full disk has prevented recovered data from being rewritten in place or synced."""
 
     @property
     def is_empty(self) -> bool:

@@ -38,8 +38,8 @@ class AbortedTransaction(NamedTuple):
         """The offset below which all transactions had ended once this transaction was aborted. No later entry of the
         transaction index can begin below this offset.
 
-        Normally this is the entry's last stable offset. But an Apache Kafka follower can store a last stable offset
-        that is too high, when it appends several transactions of one producer at once. So the value is capped at the
+        Normally this is the entry's last stable offset. But an Apache Kafka follower can store a value that is too
+        high. That happens when it appends several transactions from one producer at once. So the value is capped at the
         offset after the abort marker.
         """
         return min(self.last_stable_offset, self.last_offset + 1)
@@ -51,8 +51,8 @@ class AbortedTransaction(NamedTuple):
 class TransactionIndex(Sequence[AbortedTransaction]):
     """A segment's aborted transactions.
 
-    They are kept in memory in the same encoding as in the `.txnindex` file, which takes a sixth of the memory of a
-    Python list. Other threads may read the index while one thread appends to it.
+    In memory, they have the same encoding as in the `.txnindex` file. That takes a sixth as much memory as a Python
+    list. Other threads may read the index while one thread appends to it.
     """
 
     __slots__ = ("_data",)

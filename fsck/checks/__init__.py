@@ -11,6 +11,6 @@ Each finding has a location, a problem and a remedy.
     findings.py        the results; remedies.py has the advice
     disk_reader.py     read-only access to the host's file system
 
-The behaviour of the next start (storage/log_loader.py) defines which states are normal after a crash and which are
-damage. fsck/metadata_check.py adds checks for the metadata log. Kafka has no counterpart.
+Some states are normal after a crash, and others are damage. The checks tell them apart by what the node's next start
+would do (storage/log_loader.py). fsck/metadata_check.py adds checks for the metadata log. Kafka has no counterpart.
 """

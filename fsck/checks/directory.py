@@ -43,7 +43,7 @@ _SET_ASIDE: Final = {
 
 
 _CACHE_OF_REMOTE_INDEXES: Final = "remote-log-index-cache"
-"""The name of the folder in which Apache Kafka caches the indexes of tiered storage."""
+"""The folder in which Apache Kafka caches indexes from tiered storage."""
 
 
 class MetadataReport(NamedTuple):
@@ -201,8 +201,9 @@ class DirectoryCheck:
         return not has_log_files(names) and (bool(foreign_names(names)) or not is_ours_if_empty)
 
     def _report_nameless(self, folder: str) -> bool:
-        """Checks a folder whose name is not a partition's name. Returns whether the folder has segment files
-        nevertheless, and in that case reports a finding of the kind NOTE.
+        """Checks a folder whose name is not a partition's name.
+
+        If the folder has segment files nevertheless, reports a NOTE finding and returns True.
         """
         try:
             has_segments = bool(base_offsets_of(self._files.list_dir(folder)))

@@ -1,7 +1,7 @@
 """The results of a check: location, problem and remedy.
 
-A file full of garbage would yield a finding every few bytes, so only the first findings of each file are reported and
-the rest are counted.
+A file full of garbage would yield a finding every few bytes. So only each file's first findings are reported, and the
+rest are counted.
 """
 
 from __future__ import annotations
@@ -18,8 +18,11 @@ class FindingKind(Enum):
     DAMAGE = "damage"
     """Real damage.
 
-    Records or settings are lost, or the node's next start will lose them, or the node will return wrong data or fail to
-    start.
+    At least one of these applies:
+
+    - Records or settings are lost, or the node's next start will lose them.
+    - The node will return wrong data.
+    - The node will fail to start.
     """
     REPAIR = "repair"
     """A problem that the node repairs by itself at its next start, without losing more data than the crash already

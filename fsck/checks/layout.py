@@ -32,7 +32,7 @@ class SegmentFiles(NamedTuple):
         return LOG in self.names
 
     def name_of(self, suffix: str) -> str:
-        """Returns the name of one of the segment's files, even if that file is missing."""
+        """Returns the name of the segment's file with this suffix, even if that file is missing."""
         return self.names.get(suffix) or self.names[LOG].replace(LOG, suffix)
 
 

@@ -1,9 +1,9 @@
 """Checks one log: its segments and its auxiliary files, such as indexes and producer snapshots.
 
-After a clean shutdown, every file must be correct. After an unclean shutdown, the node's next start recovers the log,
-beginning with the segment that holds the recovery point: it truncates the log where the valid batches end, and rebuilds
-the auxiliary files. So in the segments that will be recovered, only the batches are checked. Everything below the
-recovery point was synced, and must be present.
+After a clean shutdown, every file must be correct. After an unclean shutdown, the node's next start recovers the log.
+Recovery begins with the segment that holds the recovery point. It truncates the log where the valid batches end, and
+rebuilds the auxiliary files. So in the segments that will be recovered, only the batches are checked. Everything below
+the recovery point was synced, and must be present.
 
     damaged range before valid batches     damage: readers stop there, or recovery truncates the rest
     damaged range at a segment's end       a torn write, if it is beyond the recovery point
@@ -218,7 +218,7 @@ class LogCheck:
             findings.add(FindingKind.NOTE, directory, problem, "move them elsewhere, or use --repair")
         self._scanned_from = self._first_to_scan()
         self._number = 0
-        """The position of the segment that is being checked, in the log's list of segments."""
+        """The index of the segment being checked, in the log's segment list."""
         first_offset = self._segments[0].base_offset if self._segments else state.log_start_offset
         self._start_offset = max(first_offset, state.log_start_offset)
         self._next_offset = first_offset

@@ -1,8 +1,8 @@
 """Verifies a log's producer snapshots and aborted transactions against its batches.
 
 The check replays the batches as log recovery does. When it reaches the offset of a snapshot, it compares the replayed
-producer state with the snapshot. If they match, the replay continues from the snapshot's state, so that the check holds
-no more producers in memory than the node did. A wrong snapshot is not adopted, so it causes only one finding.
+producer state with the snapshot. If they match, the replay continues from the snapshot's state. That way, the check
+holds no more producers in memory than the node did. A wrong snapshot is not adopted, so it causes only one finding.
 
 Compaction and retention may have removed batches that a snapshot still reflects. So where offsets are missing, a
 difference is reported only if removed batches cannot explain it.

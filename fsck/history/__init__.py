@@ -17,5 +17,5 @@ At its next start, each broker moves aside its partition logs of the discarded h
 (`protocol/extensions/histories.py`).
 
 The operator may also keep the history of a node that is not a voter, and so cannot lead the quorum. The command then
-writes the snapshot to a file, and the operator takes the file to a voter.
+writes the snapshot to a file. The operator takes the file to a voter.
 """

@@ -24,7 +24,7 @@ from protocol.extensions.log_recovery import UNKNOWN, Candidate, PendingElection
 from protocol.ids import TopicPartition
 
 PRODUCER_ID_GAP: Final = 1_000_000_000
-"""The number of producer ids that `keep-history` skips when it chooses one of a cluster's diverged metadata logs.
+"""How many producer ids `keep-history` skips after it has chosen between a cluster's diverged metadata logs.
 
 Running producers may have got their ids from the metadata log that is discarded. These ids must not be assigned again.
 """

@@ -88,8 +88,7 @@ class DiscardPlan(NamedTuple):
     start, the node decides from the metadata that was kept.
     """
     imported: HistoryExport | None = None
-    """The exported metadata of another node, which this voter will adopt instead of its own. None if there is no
-    export.
+    """Another node's exported metadata, which this voter will adopt instead of its own. None if there is no export.
 
     In `keep-history`, the user may choose to keep the metadata of a node that is not a voter. That node exports its
     metadata to a file, and the user takes the file to a voter.

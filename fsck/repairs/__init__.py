@@ -7,6 +7,6 @@
       identities.py  meta.properties
     steps.py       the interface of a step; archive.py backs up the files that it changes
 
-Planning is read-only. Each file is replaced atomically once its backup is synced, so an interrupted repair can be run
-again and finds the remaining work. fsck/metadata_repair.py repairs the metadata log. Kafka has no counterpart.
+Planning is read-only. Each file is replaced atomically once its backup is synced. So an interrupted repair can be run
+again, and then finds the remaining work. fsck/metadata_repair.py repairs the metadata log. Kafka has no counterpart.
 """

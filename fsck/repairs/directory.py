@@ -341,9 +341,7 @@ class _Planner:
         return self._is_only_replica or (self._cluster.is_alone if others is None else not others)
 
     def _leave_to_others(self, location: LogLocation) -> None:
-        """Reports that a damaged log will not be repaired, because other brokers may still have the records that it has
-        lost.
-        """
+        """Reports that a damaged log will not be repaired, because other brokers may still have its lost records."""
         others = self._cluster.others.get(location.topic_partition)
         if others is None:
             problem = "records are damaged, and it is not known here whether other brokers have replicas"

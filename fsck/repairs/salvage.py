@@ -1,7 +1,7 @@
 """Decides which batches of a damaged log can be kept. Read-only.
 
 A batch's CRC does not cover its offset, length, magic and leader epoch. But these four fields can be derived from the
-neighbouring batches, so a batch that is damaged only in them is corrected and kept. Any other damaged batch is
+neighbouring batches. So if only these fields are damaged, the batch is corrected and kept. Any other damaged batch is
 discarded, and its offsets are reported as lost. Later batches keep their offsets, because gaps in the offsets are valid
 in any log.
 """
@@ -56,7 +56,7 @@ class SegmentPlan(NamedTuple):
     base_offset: int
     size: int
     pieces: Sequence[tuple[int, int]]
-    """The start and end of each byte range of the segment file that the repair keeps."""
+    """The byte ranges that the repair keeps from the segment file, as (start, end) pairs."""
     edits: Sequence[tuple[int, bytes]]
     """The corrections within the kept byte ranges of the segment file, as (position in the unrepaired file, correct
     bytes).
@@ -136,7 +136,7 @@ def plan_salvage(
     - `end_offset`: an offset that the log is known to have reached, if any.
     - `is_end_exact`: whether the log ended exactly at `end_offset`.
     - `start_offset`: the log start offset, which is used only if the log has no files left.
-    - `incomplete`: the base offsets of the segments that are missing or cut short.
+    - `incomplete`: the base offsets of missing or truncated segments.
     - `epochs`: the log's leader epochs. Pass them only if they are known to be right, because any batch that
       contradicts them is corrected.
     """
@@ -335,7 +335,7 @@ class _Salvage:
     # leader epochs
 
     def _repair_epochs(self) -> None:
-        """Plans to correct the leader epoch of any batch that is out of order with its two neighbours.
+        """Plans to correct each batch whose leader epoch is out of order with its two neighbours.
 
         For example, in the epochs 3, 9, 3, the 9 becomes 3. Epochs never decrease in a log, so the 9 must be a
         corrupted value.
@@ -436,7 +436,7 @@ def _find_sources(files: ReadableFiles, directory: str) -> list[_Source]:
 def damaged_swaps(files: ReadableFiles, directory: str, names: Sequence[str]) -> list[str]:
     """Checks the `.swap` segments, which a compaction has finished writing but has not yet renamed.
 
-    If any of them is damaged, returns the names of all of them. If all are intact, returns an empty list.
+    Returns all their names if at least one is damaged. Otherwise returns an empty list.
     """
     swaps = [name for name in finished_among(leftovers_among(files, directory, names)) if name.endswith(LOG + SWAP)]
     return swaps if any(_is_damaged(files, f"{directory}/{name}", int(name[:20])) for name in swaps) else []

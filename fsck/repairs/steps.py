@@ -59,9 +59,7 @@ class Step(Protocol):
 
     @property
     def size(self) -> int:
-        """The maximum number of bytes that the step writes, including its backup copies of the files that it
-        changes.
-        """
+        """How many bytes the step writes at most. This includes the backup copies of changed files."""
         ...
 
     def run(self, archive: Archive) -> None:

@@ -11,7 +11,7 @@ continue a backup, they compete for the same number, and one of them fails. A po
 lists, and an object belongs to the backup only once a point lists it. A full point lists everything; the others list
 the changes since the point before (state.py). `chain.py` reads them from a store.
 
-The NUMBER in the key of a data or metadata object is the number of the first point that may list the object. Expiry
+The key of a data or metadata object contains a NUMBER, which names the first point that may list the object. Expiry
 uses this number instead of a clock to tell an abandoned object from an upload in progress. It deletes an unlisted
 object only if the object's number is not above that of the oldest retained point.
 

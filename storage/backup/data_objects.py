@@ -29,8 +29,9 @@ A range can be somewhat larger, because it is split only at a batch that the seg
 about one batch, or the distance between two index entries.
 """
 OBJECT_BYTES_MAX: Final = 64 << 20
-"""The target size of a data object, which is a file of record batches in the backup. The last range of batches in an
-object may take the object over this size.
+"""The target size of a data object (a file of record batches in the backup).
+
+An object may exceed this size when its last range of batches is added.
 """
 
 _DATA: Final = b"D"

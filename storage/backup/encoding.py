@@ -4,8 +4,8 @@ Every object of a backup begins with the same 8 bytes, and ends with a checksum:
 
     "BRNBK"  kind: 1 byte  format version: uint16  body  CRC-32C: uint32
 
-Integers are big-endian. The body of a point (kind P), a metadata object (M) or the backup's id (I) is MessagePack,
-compressed with zlib, and the checksum covers all bytes before it. For data objects (D) see data_objects.py.
+Integers are big-endian. Points (kind P), metadata objects (M) and the backup's id (I) have a MessagePack body,
+compressed with zlib. Their checksum covers all bytes before it. For data objects (D) see data_objects.py.
 """
 
 from __future__ import annotations
@@ -38,8 +38,9 @@ _BACKUP_ID: Final = b"I"
 
 
 class BackupFormatError(Exception):
-    """An object of a backup is missing, damaged, or in a newer format than this release reads. The message names the
-    object.
+    """An object in a backup is missing, damaged, or in a format that is too new for this release.
+
+    The message names the object.
     """
 
 

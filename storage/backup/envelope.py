@@ -4,8 +4,8 @@ it to recognize an encrypted object.
     "BRNBK"  kind: 1 byte  format version 2: uint16  secret's id: 8 bytes  salt: 32 bytes  CRC-32C: uint32  chunks
 
 The header begins like that of a plain object (encoding.py). A release without encryption can therefore read the format
-version, and reports that the format is too new. If the secret's id is not the one that a reader expects, the header's
-checksum shows whether the id is damaged or belongs to another secret.
+version, and reports that the format is too new. A reader may find a different secret id than it expects. The header's
+checksum then shows whether the id is damaged or belongs to another secret.
 
 A chunk has 64 KiB of the plain object, and a tag of 16 bytes. The last chunk is always shorter, and may be empty. So a
 position in the plain object can be converted to a stored position without reading anything, and the last chunk is
@@ -45,8 +45,8 @@ def encode_envelope_header(key: str, secret_id: bytes, salt: bytes) -> bytes:
 def read_secret_id(start: Buffer) -> bytes | None:
     """Returns the id of the secret that encrypted an object, given the object's first bytes.
 
-    Returns NO_SECRET for an unencrypted object, and None if the header is damaged or in a newer format than this
-    release reads.
+    Returns NO_SECRET for an unencrypted object. Returns None if the header is damaged, or if its format is too new for
+    this release.
     """
     if len(start) >= HEADER_BYTES:
         magic, _, version, secret_id, _ = _FIELDS.unpack_from(start)

@@ -41,7 +41,7 @@ def number_of(key: str) -> int | None:
 
 
 class Range(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A run of whole batches of one partition, stored in a data object of the backup.
+    """Consecutive whole batches from one partition, stored in one of the backup's data objects.
 
     The range has all batches whose last offset is in [start_offset, end_offset).
     """
@@ -49,8 +49,10 @@ class Range(msgspec.Struct, frozen=True, array_like=True, gc=False):
     start_offset: int
     end_offset: int
     last_epoch: int
-    """The leader epoch of the range's last offset, or -1. If a leader's log has the same epoch at that offset, then the
-    log and the backup have the same records up to there.
+    """The leader epoch of the range's last offset, or -1.
+
+    A leader's log may have the same epoch at that offset. In that case, the log and the backup have the same records up
+    to there.
     """
     key: str
     position: int
@@ -93,7 +95,8 @@ class PartitionBackup(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     The first may begin before `start_offset`. An incremental point lists only the new ranges.
     """
     removed: tuple[int, ...] = ()
-    """The start offsets of the ranges of batches that have left the backup since the previous backup point.
+    """The batch ranges that the previous backup point had and this point no longer has. Each range is identified by its
+    start offset.
 
     Empty in a full backup point.
     """
@@ -131,8 +134,8 @@ class ClockStep(msgspec.Struct, frozen=True, array_like=True):
     before_ms: int
     after_ms: int
     end: int = 0
-    """The number of the first backup point that was written after the clock corrected this backward jump, or 0 if there
-    was no correction. `end_ms` is the time of that point.
+    """The number of the first backup point written after the clock corrected this backward jump. The value is 0 if
+    there was no correction. `end_ms` is the time of that point.
 
     For example, the clock jumps from 15:00 back to 10:00, and later forward past 15:00. The points between the two
     jumps were then written while the clock was behind.
@@ -162,9 +165,9 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     points from older releases.
 
     This field detects that the files of two stores were mixed. When a backup moves to another store, it keeps its point
-    numbers, generation and secret. So both stores can have a point 7, with different contents. If point 8 from one
-    store is combined with the full point 7 from the other, the only sign is that this value differs from the time in
-    point 7.
+    numbers, generation and secret. So both stores can have a point 7, with different contents. Suppose that point 8
+    from one store is combined with the full point 7 from the other. This value then differs from the time in point 7,
+    and nothing else reveals the mistake.
     """
     oldest: int = FIRST_NUMBER
     """The number of the oldest backup point that can be restored, which is always a full point.
@@ -187,8 +190,8 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     Expiry never deletes the first point of the latest generation.
     """
     last_divergence: int = 0
-    """The number of the latest backup point that does not continue the history of the point before it, or 0 if there is
-    none.
+    """The number of the latest backup point at which the history diverged, or 0 if there is none. Such a point does not
+    continue the point before it.
 
     For example, a backup ends at point 9, and someone restores point 5. The restore writes point 10, which continues
     point 5 and lacks the changes of points 6 to 9. The value is then 10. The history also diverges when another cluster
@@ -217,7 +220,11 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     To save uploads, that copy is not renewed when only these two values change.
     """
     is_clean_stop: bool = False
-    """Whether the leaders of all partitions have stopped, and this backup point has all records of those partitions."""
+    """Whether both hold:
+
+    - Every partition's leader has shut down.
+    - This backup point has all records of every partition.
+    """
     stale: tuple[PartitionKey, ...] = ()
     """The partitions whose state is repeated from an earlier backup point, because they had no leader to report a
     current state.
@@ -273,7 +280,7 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
 class Point(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     header: PointHeader
     partitions: tuple[PartitionBackup, ...] = ()
-    """The state of all partitions in a full point, or of the changed partitions in an incremental point."""
+    """The partitions' states. A full point lists all partitions, and an incremental point only the changed ones."""
     deleted: tuple[PartitionKey, ...] = ()
     object_sizes: dict[str, int] = {}
     """The size in bytes of each data object that this point's ranges refer to, by object key."""

@@ -25,8 +25,8 @@ from storage.backup.points import ClockStep, PointHeader
 SKEW_MS: Final = 2000
 """The tolerated clock skew between brokers.
 
-If a new backup point seems older than the previous one by at most this much, that does not count as a jump of the
-clock. The new point simply gets the previous point's time.
+A new backup point may seem older than the previous one by up to this much. That does not count as a clock jump. The new
+point simply gets the previous point's time.
 """
 STEPS_MAX: Final = 100
 SAME_STEP_MS: Final = 3_600_000

@@ -71,7 +71,7 @@ class CompactionJob(msgspec.Struct, frozen=True, kw_only=True):
     """Whether to keep the record just before `end_offset`, even if it is an expired tombstone.
 
     This is set if that record is the last one in the log. Many applications read until their position reaches the end
-    of the log, and some clients advance their position only when they receive a record. Without the last record, such
+    of the log. But some clients advance their position only when they receive a record. Without the last record, such
     an application would never finish.
     """
 
@@ -80,7 +80,7 @@ class Replacement(msgspec.Struct, frozen=True, gc=False):
     """A compacted segment that is ready to replace the old ones. Its files are synced, and end with `.cleaned`."""
 
     base_offset: int
-    """The base offset of the new segment, which equals that of the first replaced segment."""
+    """The new segment's base offset. It equals the base offset of the first replaced segment."""
     replaced: list[int]
     """The base offsets of the old segments that the new one replaces."""
     size: int

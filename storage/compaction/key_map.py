@@ -167,10 +167,10 @@ class KeyMap:
         path exists only in `CompiledKeyMap`; the Python version copies nothing.
 
         Some batches must stay in the log even if they lose all their records. `last_offsets` is a sorted int64 array
-        with the last offsets of these batches. The fast path stops at the first batch that it cannot handle, for
-        example at one that would have to be kept as an empty batch.
+        with the last offsets of these batches. The fast path stops at the first batch that it cannot handle. For
+        example, it cannot handle a batch that must be kept as an empty batch.
 
-        Returns the position at which it stopped, and the numbers of records read, kept, and without a key.
+        Returns (position where it stopped, records read, records kept, records without a key).
         """
         return position, 0, 0, 0
 

@@ -7,9 +7,9 @@ is damaged too, it searches for a batch with a matching CRC.
 The CRC covers neither the base offset nor the leader epoch. If damage has increased one of these fields, it looks like
 a compaction gap or a leader election. Only the next batch reveals the damage.
 
-The scrubber, the cleaner, tiering, the backup, a restore and `fsck` all judge batches by this scanner. Crash recovery
-has its own loop (storage/recovery.py), which stops at the first damage, and uses this scanner to find the extent of
-holes.
+The scrubber, the cleaner, tiering, the backup, a restore and `fsck` all check batches with this scanner. Crash recovery
+has its own loop (storage/recovery.py), which stops at the first damage. Recovery uses this scanner to find how far a
+hole extends.
 """
 
 from __future__ import annotations
@@ -108,8 +108,8 @@ class BatchChain:
         """Yields the segment's valid batches, and a `Defect` for each damaged range between them.
 
         `last_epoch` is the highest valid leader epoch, or -1 if unknown. `epoch_at` returns the expected leader epoch
-        at an offset. When two batches have their epochs out of order, `epoch_at` is used to decide which of the two is
-        damaged. Batches beyond the segment's end offset count as damage, unless `may_overlap` is set.
+        at an offset. If the epochs of two batches are out of order, `epoch_at` decides which batch is damaged. Batches
+        beyond the segment's end offset count as damage, unless `may_overlap` is set.
         """
         first: DamagedRange | None = None
         epoch = -1

@@ -5,7 +5,7 @@ belongs to the range that contains its last offset. Each batch is hashed from it
 range's digest is the sum of these hashes. Leader epochs are left out, since no checksum covers them.
 
 Two replicas may choose ranges of different widths, and can still compare their digests. Each width is a power of two,
-and ranges begin at multiples of their width, so a wide range consists of whole narrow ranges. Adding up the digests of
+and ranges begin at multiples of their width. So a wide range consists of whole narrow ranges. Adding up the digests of
 those narrow ranges gives the digest of the wide one.
 
 `protocol/native/verify.c` computes the same sums.
@@ -79,7 +79,9 @@ class LogDigests(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     @property
     def boundaries(self) -> list[int]:
-        """The first offset of each range that has a digest, followed by the end offset of the last range."""
+        """The offsets that separate the digest ranges: each range's first offset, and finally the last range's end
+        offset.
+        """
         aligned = (self.start_offset >> self.shift) + 1 << self.shift
         return sorted({self.start_offset, *range(aligned, self.end_offset, 1 << self.shift), self.end_offset})
 
@@ -89,7 +91,7 @@ class DigestLookup:
 
     def __init__(self, digests: LogDigests) -> None:
         self.numbers = {offset: number for number, offset in enumerate(digests.boundaries)}
-        """Maps the first offset of each range to the index of that range."""
+        """Maps each range's first offset to the range's index."""
         self._totals = [0, *accumulate(unpack(f"<{len(digests.sums) // 8}Q", digests.sums))]
         self._unknown = frozenset(digests.unknown)
 

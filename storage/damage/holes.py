@@ -1,7 +1,7 @@
-"""Defines the kinds of evidence that a log lacks records, and the table of how a node reacts to each.
+"""Defines what counts as evidence that a log lacks records. A table says how a node reacts to each kind of evidence.
 
-A *hole* is a range of offsets that should be in a segment and is not intact. A gap in the offsets proves nothing,
-because compaction and `fsck --repair` leave gaps too.
+A *hole* is a range of offsets whose records should be in a segment, but are damaged or missing. A gap in the offsets
+proves nothing, because compaction and `fsck --repair` leave gaps too.
 """
 
 from __future__ import annotations

@@ -4,7 +4,7 @@ Suppose that an operator copies a log with `rsync`. Retention or compaction then
 runs `rsync` again without `--delete`. The copy still has the removed segments. They would bring deleted records back,
 or overlap the segment that replaced them. A segment counts as such a leftover in only two cases:
 
-- The list of segments that was saved at a clean shutdown (the manifest) omits the segment, and all listed segments are
+- The manifest (the segment list saved at a clean shutdown) omits the segment. In addition, all listed segments must be
   in the folder and complete.
 - The previous segment covers the segment's offsets.
 
@@ -53,8 +53,9 @@ class LeftoverSearch:
         self._manifest = manifest
 
     def run(self, names: list[str], clean_end: int | None) -> list[str]:
-        """Moves stale segments out of the log's folder, and returns the names of the files that stay. `clean_end` is
-        the log's end offset if the node stopped cleanly, and otherwise None.
+        """Moves stale segments out of the log's folder. Returns the names of the remaining files.
+
+        `clean_end` is the log's end offset if the node stopped cleanly, and otherwise None.
         """
         if clean_end is not None and (omitted := self._find_omitted(names, clean_end)):
             self._set_aside(omitted, "it was not part of the log at the last shutdown")
@@ -62,8 +63,8 @@ class LeftoverSearch:
         return self._files.list_dir(self._directory) if self._set_covered_aside(names) else names
 
     def _find_omitted(self, names: Sequence[str], clean_end: int) -> list[str]:
-        """Returns the files that were not part of the log at its clean shutdown, according to the saved list of
-        segments (the manifest).
+        """Returns the files that did not belong to the log at its clean shutdown, according to the manifest (the saved
+        segment list).
         """
         manifest = self._manifest
         if manifest.epochs_checksum is None:

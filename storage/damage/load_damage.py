@@ -1,8 +1,11 @@
 """Finds a log's holes (damaged or missing offset ranges) while the log is being loaded.
 
-Reading every batch would make a start too slow. So this reads a segment only if its file size, its indexes or the saved
-list of segments (the manifest) suggest damage, or if crash recovery reads it anyway. The scrubber finds the remaining
-damage later.
+Reading every batch would make a start too slow. So a segment is read in only two cases:
+
+- Its file size, its indexes or the manifest (the saved segment list) suggest damage.
+- Crash recovery reads the segment anyway.
+
+The scrubber finds the remaining damage later.
 """
 
 from __future__ import annotations
@@ -90,8 +93,8 @@ class DamageSearch:
     def mark_lost_segments(self, segments: Sequence[Segment], synced: range, now_ms: int) -> None:
         """Creates an empty placeholder file for every segment whose file was lost.
 
-        These are the segments in `self.lost`. If the saved list of segments (the manifest) names further segments whose
-        files are gone, they get a placeholder too, and are added to `self.lost`.
+        These are the segments in `self.lost`. The manifest (the saved segment list) may name further segments whose
+        files are gone. Those segments get a placeholder too, and are added to `self.lost`.
         """
         sizes = {each.base_offset: each.size for each in segments}
         manifest = self._manifest or LogManifest()

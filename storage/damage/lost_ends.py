@@ -1,8 +1,8 @@
 """Lets the only replica of a partition continue without its first or last segments.
 
 Two things cause such a loss. People delete the oldest segments to free space, or they copy a running node and miss the
-newest ones. With a single replica, no repair can bring these offsets back. Waiting for one would block all new
-consumers (if the first segments are lost) or all producers (if the last ones are). So the log accepts the loss:
+newest ones. With a single replica, no repair can bring these offsets back. Waiting for a repair would block clients:
+all new consumers if the first segments are lost, and all producers if the last ones are. So the log accepts the loss:
 
     first segments    the log starts after them, as if retention had deleted them
     last segments     an empty batch takes their offsets, so that none is assigned twice
@@ -61,8 +61,8 @@ def find_lost_end(log: Log, high_watermark: int) -> range:
     """Returns the offsets that are missing because the log's last segment files were lost, or an empty range. Call this
     right after loading the log.
 
-    The range begins after the surviving batches. It ends at the highest offset that the log is known to have reached,
-    according to its other files or to the checkpointed `high_watermark`.
+    The range begins after the surviving batches. It ends at the highest offset that the log is known to have reached.
+    That offset comes from the log's other files or from the checkpointed `high_watermark`.
 
     A high watermark beyond the log's end does not prove that files were lost, because an ordinary power failure can
     cause that too. Without other evidence, the range is empty.
@@ -86,11 +86,11 @@ def find_lost_end(log: Log, high_watermark: int) -> range:
 
 
 def _is_incomplete_batch(segment: Segment, hole: Defect) -> bool:
-    """Whether the damage is just a batch that is cut off by the end of the file, as when a file is copied during a
-    write.
+    """Whether the only damage is that the file ends in the middle of a batch. This happens when a file is copied during
+    a write.
 
-    A complete batch also seems cut off if damage has increased its length field. But the bytes up to the end of the
-    file then still match the batch's checksum, and the result is False.
+    A complete batch also seems cut off if damage has increased its length field. But the batch's checksum then still
+    matches the bytes up to the file's end, so the result is False.
     """
     if hole.fault is not BatchFault.TORN:
         return False

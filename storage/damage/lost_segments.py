@@ -60,8 +60,8 @@ def find_lost_segments(
 def find_absent_segments(
     files: ReadableFiles, directory: str, sizes: Mapping[int, int], listed: Iterable[int], synced: range
 ) -> list[int]:
-    """Returns the base offsets of segments that are missing from a log's folder, although the saved list of segments
-    (the manifest) has them.
+    """Finds segments that are in the manifest (the saved segment list), but are missing from the log's folder. Returns
+    their base offsets.
 
     `listed` are the base offsets in the manifest. `sizes` maps the base offset of each existing file to its size.
     `synced` is the range of offsets that the log is known to have on disk. A missing segment is ignored if it lay
@@ -154,8 +154,9 @@ def find_outdated_segments(files: ReadableFiles, directory: str, names: Sequence
 def _is_shortened(
     files: ReadableFiles, directory: str, base_offset: int, following: int, stored_size: int | None
 ) -> bool:
-    """Whether the segment file has lost its last batches, according to its indexes or to its previously recorded size
-    (`stored_size`).
+    """Whether the segment file has lost its last batches.
+
+    The check uses the segment's indexes and its previously recorded size (`stored_size`).
 
     An index entry that points beyond the file's last batch suggests such a loss. But indexes have no checksum, so one
     field of the entry could simply be damaged. Both fields must therefore point beyond the last batch: the offset, and

@@ -51,9 +51,9 @@ class RecordHash(msgspec.Struct, frozen=True, array_like=True, gc=False):
     is_certain: bool
     """Whether the record's offset is known to be correct.
 
-    No checksum covers a batch's base offset. So the offset counts as correct only if the batch directly follows the
-    previous batch, or directly precedes the next one, without an offset gap. Always False for records in old message
-    formats, because compaction converts them.
+    No checksum covers a batch's base offset. So the offset counts as correct only if the batch adjoins the previous or
+    the next batch without an offset gap. Always False for records in old message formats, because compaction converts
+    them.
     """
 
 

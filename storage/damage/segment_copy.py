@@ -24,8 +24,7 @@ from storage.segment import CLEANED, Segment
 
 COPIED_BYTES: Final = 1 << 20
 RESERVES_KEPT: Final = 4
-"""How much free space a repair must leave on the disk, as a multiple of the space that the log directory reserves for
-emergencies.
+"""The free space that a repair must leave on the disk, as a multiple of the log directory's emergency reserve.
 
 Segments are often missing because someone deleted them from a full disk. Copying them back must not fill the disk
 again.

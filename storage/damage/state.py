@@ -56,9 +56,9 @@ class DamageState:
     def find_missing(self, log_start_offset: int) -> Defect | None:
         """Returns the range of offsets that seems to be missing from the log, or None.
 
-        The result becomes None once the log start offset has advanced to the end of the range, because the records
-        would have been deleted by then anyway. If the range already lay before the log's start when it was found, any
-        advance is enough.
+        The result becomes None once the log start offset has reached the end of the range. By then, the records would
+        have been deleted anyway. A range may already lie before the log's start when it is found. In that case, the
+        result becomes None as soon as the log start offset advances.
         """
         return self.missing if log_start_offset < self._missing_until else None
 

@@ -141,8 +141,10 @@ class SegmentVerification:
         yield batches.position - reported
 
     def _note(self, defect: Defect) -> None:
-        """Adds a suspect range of offsets to `holes` if the damage is certain, or to `doubts` if it needs a comparison
-        with other replicas. An offset gap in a compacted log is ignored.
+        """Records a suspect offset range.
+
+        The range goes to `holes` if the damage is certain. It goes to `doubts` if it must be compared with other
+        replicas. An offset gap in a compacted log is ignored.
         """
         if defect.verdict is Verdict.HOLE:
             self.holes.append(defect)

@@ -1,8 +1,8 @@
 """Chooses the source of credentials for a cloud store.
 
 obstore reads credentials from the environment in its own order. If it finds no complete set, it silently asks the
-cloud's instance metadata service. So this module chooses the source, checks that it is complete, and hides the
-environment variables of all other sources while a store is opened. With a custom endpoint, missing credentials are
+cloud's instance metadata service. So this module chooses the source, and checks that it is complete. While a store is
+being opened, the environment variables of all other sources are hidden. With a custom endpoint, missing credentials are
 reported immediately, instead of after a timeout of the metadata service.
 """
 

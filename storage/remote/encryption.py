@@ -1,8 +1,8 @@
 """Encrypts and decrypts segments in tiered storage, with the envelope encryption of Aiven's tiered storage plug-in.
 
-Each segment has a random AES-256 data key, which is stored in the segment's manifest, encrypted with an RSA public key
-(OAEP with SHA3-512, which `cryptography` lacks and pycryptodome has). Each chunk and each index is
-`IV | ciphertext | tag` of AES-GCM. Keys and IVs come from the operating system even in a simulation.
+Each segment has a random AES-256 data key. That key is encrypted with an RSA public key, and stored in the segment's
+manifest. The RSA padding is OAEP with SHA3-512, which pycryptodome supports and `cryptography` does not. Each chunk and
+each index is `IV | ciphertext | tag` of AES-GCM. Keys and IVs come from the operating system even in a simulation.
 """
 
 from __future__ import annotations

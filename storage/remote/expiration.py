@@ -18,7 +18,7 @@ from storage.remote.segment_metadata import RemoteSegment
 
 
 class LocalPart(NamedTuple):
-    """The start offset and size of the part of a log that is not known to be in remote storage."""
+    """The part of a log that is not known to be in remote storage: its start offset and size."""
 
     start_offset: int
     size: int
@@ -93,9 +93,9 @@ def _log_segments(
 def obsolete_segments(partition: RemotePartition, lineage: Lineage, start_offset: int) -> Iterator[RemoteSegment]:
     """Yields the completely uploaded remote segments below the log start offset, oldest first.
 
-    Within one log, leader epochs never decrease. So if a segment below `start_offset` ends with a higher epoch than the
-    log has at `start_offset`, the segment is not from this log. It may be part of another replica's log, and is
-    skipped.
+    Within one log, leader epochs never decrease. Suppose that a segment lies below `start_offset`, but ends with a
+    higher epoch than the log has at `start_offset`. That segment cannot be from this log. It may be part of another
+    replica's log, and is skipped.
     """
     if not lineage.epochs:
         return

@@ -50,7 +50,7 @@ class StoreLocation:
     """The Azure storage account."""
     access_key_id: str | None = field(default=None, repr=False)
     secret_key: str | None = field(default=None, repr=False)
-    """The secret access key of S3, the account key of Azure, or the JSON of a Google service account."""
+    """The S3 secret access key, the Azure account key, or a Google service account's JSON."""
     token: str | None = field(default=None, repr=False)
     """The session token of S3, the SAS token of Azure, or a Google access token."""
 

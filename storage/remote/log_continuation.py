@@ -1,6 +1,6 @@
 """Lets an empty local log continue at the offset where the partition's records in remote storage end.
 
-This module finds and checks the last remote segment, and reads the leader epochs and the producer state at that
+This module finds the last remote segment and checks it. It then reads the leader epochs and the producer state at that
 segment's end.
 """
 

@@ -163,7 +163,8 @@ def encode_chunk_sizes(sizes: Sequence[int]) -> bytes:
 
     | count u32 | base u32 | width u8 | all sizes but the last, minus base, `width` bytes each | last size u32 |
 
-    With one chunk only the count and the last size are written, and with none only the count.
+    If there is one chunk, only the count and the last size are written. If there is no chunk, only the count is
+    written.
     """
     parts = [len(sizes).to_bytes(4)]
     if len(sizes) > 1:

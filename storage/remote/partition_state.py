@@ -1,7 +1,7 @@
-"""The remote segments of all partitions, as the records of `__remote_log_metadata` describe them.
+"""Every partition's remote segments, according to the records in `__remote_log_metadata`.
 
 After leader changes, segments may overlap. After an unclean election they may also hold different records at the same
-offsets. An offset and a leader epoch together identify a record and all records before it, so a log's leader epochs
+offsets. An offset and a leader epoch together identify a record and all records before it. So a log's leader epochs
 (its *lineage*) tell which segments belong to that log.
 
 Counterpart: RemoteLogMetadataCache, RemoteLogManager.isRemoteSegmentWithinLeaderEpochs.

@@ -65,7 +65,10 @@ def inspect_remote_part(
 
 
 def _is_deleted(segment: RemoteSegment, lineage: Lineage) -> bool:
-    """Whether the remote segment lies entirely before the log's first leader epoch, and so is due for deletion."""
+    """Whether the remote segment lies entirely before the log's first leader epoch.
+
+    Such a segment is due for deletion.
+    """
     first_epoch, first_offset = lineage.epochs[0]
     return segment.end_offset < first_offset and segment.last_epoch <= first_epoch
 
@@ -73,11 +76,12 @@ def _is_deleted(segment: RemoteSegment, lineage: Lineage) -> bool:
 def _trace_back(
     finished: Sequence[RemoteSegment], lineage: Lineage, start_offset: int, local_start: int
 ) -> tuple[list[tuple[int, int]], int]:
-    """Walks backwards through the log's remote segments, from the local start offset to the first gap or to
-    `start_offset`.
+    """Walks backwards through the log's remote segments, beginning at the local start offset.
 
-    Returns the log's leader epochs, with missing epochs filled in from those segments, and the lowest offset that the
-    walk reached.
+    The walk stops at the first gap, or at `start_offset`.
+
+    Returns (the log's leader epochs, the lowest offset reached). Missing epochs are filled in from the visited
+    segments.
     """
     longest = max((each.end_offset - each.start_offset for each in finished), default=0)
     backwards = list(reversed(lineage.epochs_between(local_start, lineage.end_offset + 1)))
