@@ -89,8 +89,8 @@ class LaunchSpec(msgspec.Struct):
 class _LogForwarder(logging.Handler):
     """Sends the gateway process's log records to the node that started the process.
 
-    The node writes the records to its own log. If a record reports that the schema registry has denied a request, the
-    details of the denial are sent along, so that the node can track denied requests.
+    The node writes the records to its own log. A record may report that the schema registry has denied a request. The
+    denial's details are then sent along, so that the node can track denied requests.
     """
 
     def emit(self, record: logging.LogRecord) -> None:

@@ -145,9 +145,9 @@ def records_size(records: RecordBytes) -> int:
 def write_records(records: Buffer | list[Buffer], parts: list[Buffer], cuts: list[int]) -> None:
     """Appends record data to `parts`, the list of buffers that an encoder produces.
 
-    The parts are later joined into one buffer, which copies them. Two kinds of part must be left out of that join:
-    large buffers, which are expensive to copy, and file ranges, because reading a file may block. For each such part,
-    this function adds the part's index to `cuts`.
+    The parts are later joined into one buffer, which copies them. Two kinds of part must be left out of that join.
+    Large buffers are expensive to copy, and file ranges may block when they are read. This function adds the index of
+    each such part to `cuts`.
     """
     for piece in (records,) if isinstance(records, bytes | bytearray | memoryview) else records:
         if len(piece) >= UNCOPIED_BYTES_MIN or not isinstance(piece, bytes | bytearray | memoryview):

@@ -1,8 +1,9 @@
-"""Feature levels: those that Apache Kafka 4.4 knows, those that this node serves, and those that it refuses to run on.
+"""Feature levels: which ones Apache Kafka 4.4 knows, and which ones this node supports or refuses to run with.
 
-This module has a table of the metadata versions, with the record versions that each one writes, and a table of the
-other features. It also computes the ranges that a node registers and advertises, and checks a cluster's finalized
-levels. Raise a level in `FEATURES` only when Barnabas implements everything that the level promises to clients.
+This module has two tables. One lists the metadata versions, each with the record versions that it writes. The other
+lists the remaining features. The module also computes the ranges that a node registers and advertises, and checks a
+cluster's finalized levels. Raise a level in `FEATURES` only when Barnabas implements everything that the level promises
+to clients.
 
 Counterpart: MetadataVersion, Feature, QuorumFeatures, BrokerFeatures (KIP-584, KIP-778, KIP-1022).
 """

@@ -111,14 +111,14 @@ class Uuid128(Fixed, frozen=True):
 class String(Field, frozen=True):
     """A UTF-8 string of at most 32767 bytes.
 
-    Its length prefix is an int16, or in flexible versions an unsigned varint of length + 1.
+    Its length prefix is an int16. In flexible versions, the prefix is an unsigned varint that holds the length + 1.
     """
 
 
 class Bytes(Field, frozen=True):
     """A byte string, which is copied when decoded.
 
-    Its length prefix is an int32, or in flexible versions an unsigned varint of length + 1.
+    Its length prefix is an int32. In flexible versions, the prefix is an unsigned varint that holds the length + 1.
     """
 
 
@@ -130,10 +130,11 @@ class Records(Field, frozen=True):
 
 
 class Array(Field, frozen=True):
-    """An array field. Its count prefix is an int32, or in flexible versions an unsigned varint of count + 1.
+    """An array field. Its count prefix is an int32. In flexible versions, the prefix is an unsigned varint that holds
+    the count + 1.
 
-    `of` is the type of primitive elements. If it is None, the elements are structs of the class in the annotation's
-    `list[...]`.
+    `of` is the type of primitive elements. If `of` is None, the elements are structs, and the annotation's `list[...]`
+    names their class.
     """
 
     of: type[Field] | None = None

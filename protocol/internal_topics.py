@@ -71,8 +71,8 @@ COORDINATOR_TOPICS: Final = frozenset({GROUP_METADATA_TOPIC, TRANSACTION_STATE_T
 FIXED_SIZE_TOPICS: Final = COORDINATOR_TOPICS | {REMOTE_LOG_METADATA_TOPIC}
 """The internal topics whose partition count must never change.
 
-A record's partition is a hash modulo the partition count, so with another count, existing records would be looked for
-in the wrong partition. Apache Kafka does not prevent such a change.
+A record's partition is a hash modulo the partition count. If the count changed, existing records would be looked for in
+the wrong partition. Apache Kafka does not prevent such a change.
 """
 
 

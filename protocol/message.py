@@ -1,5 +1,8 @@
-"""The base class of all messages, the class that holds a message's properties (`MessageSpec`), and the types of the
-generated encoders and decoders.
+"""The basic types for protocol messages.
+
+- `Message` is the base class of all messages.
+- `MessageSpec` holds a message's properties.
+- `Encoder`, `Decoder` and their variants are the types of the generated codecs.
 
 `protocol.schema` explains how to declare a message, and encodes and decodes it.
 """
@@ -93,7 +96,7 @@ def coordinator_value(*, key: int, versions: str, flexible: str) -> MessageSpec:
 
 
 class Message(msgspec.Struct, kw_only=True, gc=False):
-    """The base class of every message and of every struct inside a message.
+    """The base class for all messages, and for the structs inside them.
 
     Build messages with keyword arguments; only codecs and fast paths pass fields by position. Messages contain no
     reference cycles, so Python's garbage collector does not track them (`gc=False`).

@@ -6,17 +6,17 @@
         throttle_time_ms: Annotated[int, Int32("1+", ignorable=True)] = 0
         error_code: Annotated[int, Int16("0+")] = 0
 
-One class serves all versions of a message. Its fields are in wire order, with Kafka's names in snake_case and Kafka's
-defaults, so that a caller builds a message by keyword from the fields it cares about. Structs inside a message are
+One class serves all versions of a message. Its fields are in wire order, and have Kafka's names (in snake_case) and
+Kafka's defaults. So a caller passes only the fields that it cares about, by keyword. Structs inside a message are
 classes nested in it, one level deep, under Kafka's names.
 
 Nothing is compiled at import. The first use of a (class, version) resolves the annotations and builds a table for the C
 extension (`protocol.tables`). Unusual and very large messages, and all messages without the extension, go through
 generated Python functions (`protocol.encoder`, `protocol.decoder`). Tables and functions are cached.
 
-Decoding bytes of any kind yields a message or a DecodeError; the memory that it allocates is bounded by the size of the
-data. Encoding what a version cannot carry is an error of the caller: EncodeError. Kafka's counterpart is its message
-generator (`org.apache.kafka.message`); KIP-482 brought flexible versions.
+Decoding any bytes either returns a message or raises DecodeError. The size of the data limits how much memory the
+decoder allocates. Encoding raises EncodeError if the caller passes a value that the version cannot carry. Kafka's
+counterpart is its message generator (`org.apache.kafka.message`); KIP-482 brought flexible versions.
 """
 
 from __future__ import annotations

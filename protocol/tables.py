@@ -20,15 +20,11 @@ if TYPE_CHECKING:
     from protocol.native._native import Table
 
 ERROR_CODE: Final = "error_code"
-"""The name of the response fields that the error metrics count. These fields may be at the top level or in nested
-arrays.
-"""
+"""The error metrics count the response fields that have this name, both at the top level and in nested arrays."""
 
 
 class ValueType(IntEnum):
-    """The type of a field in a codec table. The numbers of this enum and of `Presence` must match the numbers in
-    table.c.
-    """
+    """The type of a field in a codec table. This enum and `Presence` must use the same numbers as table.c."""
 
     BOOL, SIGNED, UNSIGNED, FLOAT, UUID, STRING, BYTES, RECORDS, STRUCT = range(9)
 

@@ -28,7 +28,8 @@ MARK: Final = "0:2147483647"
 KEEPS_RATES: Final = "2147483647:"
 """The prefix of a special entry in a topic's list of throttled replicas. A broker id follows the prefix.
 
-The entry says that a user has set that broker's throttle rates, so the rates must be kept when the reassignment ends.
+The entry says that a user has set that broker's throttle rates. These rates must therefore be kept when the
+reassignment ends.
 """
 DIRECTORY_RATE: Final = "replica.alter.log.dirs.io.max.bytes.per.second"
 

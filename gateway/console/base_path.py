@@ -1,7 +1,7 @@
 """Serves the console under a path prefix, such as /kafka, behind a reverse proxy.
 
-All other code writes URLs as if the console were at the root. This module removes the prefix from requests, and adds
-the prefix to links in pages, to redirects and to cookie paths.
+All other code writes URLs as if the console were at the root. This module removes the prefix from requests. In
+responses, it adds the prefix to links, redirects and cookie paths.
 """
 
 from __future__ import annotations

@@ -47,8 +47,8 @@ class AccessKeyMiddleware:
     def _session(self) -> str:
         """Returns the value of the access cookie, which is a hash of the key.
 
-        The key itself is not stored, because browsers also send the cookie to servers on other ports of this host, and
-        those servers must not learn the key.
+        The cookie does not contain the key itself. Browsers also send the cookie to servers on this host's other ports,
+        and those servers must not learn the key.
         """
         return sha256(f"session {self._key}".encode()).hexdigest()
 

@@ -16,8 +16,7 @@ CLIENTS_MAX: Final = 16
 """The maximum number of Kafka clients that `ClientPool.lend` hands out at the same time."""
 WAIT_S: Final = 10.0
 AGE_S: Final = 30.0
-"""The age at which a pooled client is replaced by a new one, because the old client's list of brokers may be outdated
-by then."""
+"""A pooled client is replaced by a new one at this age, because its list of brokers may be outdated by then."""
 
 
 class ClientPool:

@@ -8,7 +8,8 @@ are kept out:
     Sec-Fetch-Site     other sites may link to pages, but not load them
     Origin             changes must come from this server's pages; `forms.py` also checks their token
 
-Every response forbids the browser to load foreign resources, to run foreign scripts, and to frame these pages.
+Every response tells the browser not to load resources or run scripts from other sites, and not to show these pages in a
+frame.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Authenticates gateway users as Kafka users, so that the cluster's ACLs apply to their requests.
 
 The gateway checks no password itself: a login is valid if a broker accepts it. While a login is in use, it is checked
-again every few seconds, so a deleted user or a changed password takes effect within that time. Rejections are never
+again every few seconds. So deleting a user or changing a password takes effect within that time. Rejections are never
 cached.
 """
 

@@ -1,4 +1,4 @@
-"""A subclass of uvicorn's HTTP/1.1 protocol on httptools (llhttp) that fixes three of its shortcomings.
+"""Fixes three shortcomings in uvicorn's HTTP/1.1 protocol class, the one that is based on httptools (llhttp).
 
 - uvicorn does not limit the size of a request's headers.
 - uvicorn does not limit the time that a client may take to send the headers.

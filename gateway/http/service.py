@@ -58,8 +58,8 @@ class LazyService:
         """Wraps a service that `make` creates on first use. `make` raises ClientError for invalid settings.
 
         `on_health_check` is an optional callback for health check requests. It is called with True if the check has
-        succeeded, and with False otherwise. If the callback is given, these requests are left out of `request_count`,
-        and so do not keep an idle gateway process running.
+        succeeded, and with False otherwise. If the callback is given, `request_count` leaves out health checks. They
+        then do not keep an idle gateway process running.
         """
         self._on_health_check = on_health_check
         self.is_healthy: bool | None = None

@@ -41,7 +41,7 @@ class Options(NamedTuple):
     heartbeat_interval_ms: int = 1000
     rebalance_timeout_ms: int = 30_000
     timeout_ms: int = 20_000
-    """How long a request waits for the schemas topic to be available, and for the registries to elect a leader.
+    """How long a request waits until the schemas topic is available and the registries have elected a leader.
 
     If the leader is killed, a new one is elected only after the old leader's group session has timed out. The default
     is longer than that session timeout, so a request can wait for the new leader instead of failing.

@@ -1,7 +1,7 @@
 """A running schema registry.
 
-Depending on its route, a call runs on the event loop, on a worker thread or on the writer thread, or is forwarded to
-the leader registry.
+A call's route decides where the call runs: on the event loop, on a worker thread, on the writer thread, or on the
+leader registry, to which it is forwarded.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ from gateway.registry.state.records import Config, Outcome
 from gateway.registry.state.state import State
 
 WAITING_MAX: Final = 2000
-"""The maximum number of requests that may be waiting for a thread, for `_schemas` or for a leader registry."""
+"""The maximum number of waiting requests. A request may wait for a thread, `_schemas` or a leader registry."""
 PARSERS: Final = 8
 FORWARDERS: Final = 16
 REQUEST_S: Final = 5.0
@@ -85,7 +85,10 @@ class Registry:
             self._election.start()
 
     async def is_unused(self) -> bool:
-        """Whether the registry has not been started, and the schemas topic does not exist yet. Raises ClientError."""
+        """Whether both hold: the registry has not been started, and the schemas topic does not exist yet.
+
+        Raises ClientError.
+        """
 
         def is_missing() -> bool:
             with closing(self._topic(REQUEST_S)) as topic:

@@ -4,7 +4,7 @@ A consumer borrows a thread only for a heartbeat, a rebalance or a *job*, which 
 seek. It holds no thread while a request waits for records. One timer schedules the heartbeats of all consumers.
 
 Each user has a separate namespace of instances, so only the user that created an instance can find it. An instance ends
-when it is deleted, when it has had no request for `consumer.instance.timeout.ms`, or when the process exits.
+when it is deleted or the process exits. It also ends after `consumer.instance.timeout.ms` without a request.
 
 The proxy does not scale to very large consumer groups. During a rebalance, every member of the group needs a thread,
 and fetches its topics' metadata separately. One group of 1,000 members on 1,000 partitions overloads a proxy.
@@ -108,8 +108,8 @@ class Instance:
     def touch(self, settings: Settings) -> None:
         """Marks the consumer instance as used by a request, which resets its idle timeout.
 
-        The consumer also switches to the request's credentials in `settings` for any new connections, because the token
-        with which the instance was created may have expired.
+        From now on, the consumer opens new connections with this request's credentials, from `settings`. The reason is
+        that the instance's original token may have expired.
         """
         self._used_s = time.monotonic()
         self.consumer.adopt(settings)

@@ -36,8 +36,9 @@ class ApplyStatus(msgspec.Struct, frozen=True, kw_only=True):
     age_ms: int = 0
     """How long the broker's cluster file (the input of `barnabas apply`) has been in its current `ApplyState`."""
     is_new_cluster: bool = False
-    """Whether the cluster is new, and is still waiting for its cluster file (the input of `barnabas apply`) to be
-    applied.
+    """Whether this is a new cluster that is still waiting for its cluster file to be applied.
+
+    The cluster file is the input of `barnabas apply`.
     """
     file: str = ""
     """The path of the cluster file (the input of `barnabas apply`). Like `reason`, it is shown only to users who may

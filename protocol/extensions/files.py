@@ -17,9 +17,9 @@ REPAIR_ARCHIVE_PREFIX: Final = "fsck-"
 BACKUP_STORE: Final = "backup-store"
 TIERED_STORE: Final = "tiered-store"
 TIERED_STORE_ID_PREFIX: Final = ".barnabas-store-"
-"""The name prefix of the marker file that identifies the object store of tiered storage.
+"""The prefix of a marker file's name. The cluster id follows the prefix.
 
-The cluster id follows the prefix.
+The marker file identifies the object store that tiered storage uses.
 """
 RUN_STATE: Final = "barnabas-run.json"
 SEGMENT_MANIFEST: Final = "barnabas-segments"

@@ -1,4 +1,4 @@
-"""A tagged field of BrokerHeartbeat that lists the ids of the broker's full log directories."""
+"""A tagged field of BrokerHeartbeat, in which a broker lists its full log directories by id."""
 
 from __future__ import annotations
 

@@ -1,10 +1,10 @@
 """The health reports from which the controller decides whether a broker is impaired.
 
-A broker reports on its own disks, and on whether it can reach the listeners of other nodes. It sends this
+A broker reports two things: the state of its own disks, and whether it can reach other nodes' listeners. It sends this
 `HealthReport` in each heartbeat. If any broker is impaired, the heartbeat response names one impaired broker,
 preferably the heartbeat's sender.
 
-Tools can ask a broker for its report and for the impaired broker, with the DescribeConfigs key `HEALTH_STATUS_KEY`.
+With the DescribeConfigs key `HEALTH_STATUS_KEY`, tools can get a broker's report and learn which broker is impaired.
 """
 
 from __future__ import annotations

@@ -6,8 +6,8 @@ whole log again from the leader. If the leader has records that are missing from
 leader save a copy of them.
 
 The command repeats the call to learn the progress. Each call names a leader epoch, and the copy is tied to that epoch.
-So after a leader change, an old or repeated call cannot make a follower copy from a replica that the operator has not
-chosen.
+So an old or repeated call is harmless after a leader change. It cannot make a follower copy from a replica that the
+operator has not chosen.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """The data safeguards of a broker, which Kafka's protocol has no fields for.
 
-A node destroys or skips data only if it has proof that this is correct. If the information that it needs is missing,
-damaged or contradictory, the node keeps the data, and suspends only the activity that depends on that information. This
-state is called an active *safeguard*.
+A node destroys or skips data only if it has proof that this is correct. The information for that proof may be missing,
+damaged or contradictory. The node then keeps the data, and suspends only the activity that depends on the information.
+This state is called an active *safeguard*.
 
 A broker reports its active safeguards as a read-only entry in its own DescribeConfigs result, which any Kafka client
 can read. Apache Kafka ignores the key.
@@ -18,8 +18,8 @@ import msgspec
 SAFEGUARDS_KEY: Final = "barnabas.safeguards.status"
 """The DescribeConfigs key whose value is a JSON list of `Safeguard`.
 
-The entry exists only while a safeguard is active, that is, while the broker has suspended some activity to protect
-data.
+The entry exists only while a safeguard is active. An active safeguard means that the broker has suspended some activity
+to protect data.
 """
 
 
@@ -54,15 +54,15 @@ class Reason(StrEnum):
 
 
 class Blockage(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """Details of a hole in a log (a range of lost offsets) that blocks a partition's readers or writers.
+    """Describes a hole (a range of lost offsets) that blocks a partition's readers or writers.
 
-    `doctor` uses these details to choose the remedy that it recommends.
+    `doctor` uses this description to choose the remedy that it recommends.
     """
 
     is_only_replica: bool = False
     trim_offset: int | None = None
-    """The offset to which the log start must be moved, by deleting records, so that the log has no holes (ranges of
-    lost offsets) any more.
+    """The log start offset that would leave no holes (ranges of lost offsets) in the log. Deleting the records below
+    this offset removes the holes.
 
     None if deleting records is not an acceptable remedy for this topic.
     """
@@ -77,9 +77,7 @@ class Safeguard(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     A position in a partition is written as `TOPIC-PARTITION@OFFSET`.
     """
     detail: str
-    """A text that says which information is missing or contradictory, and which activity the broker has therefore
-    stopped.
-    """
+    """Says which information is missing or contradictory, and what the broker has stopped doing as a result."""
     blockage: Blockage | None = None
     others: int = 0
     """How many more safeguards with the same reason were omitted from the list that the broker reports."""

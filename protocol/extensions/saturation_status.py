@@ -19,7 +19,7 @@ Only a caller with Alter on the cluster gets the users' names.
 class Saturation(msgspec.Struct, frozen=True):
     level: float
     users: dict[str, float] = {}
-    """The users that cause most of the load, each with an estimate of that user's share of the load.
+    """The users that cause most of the load. Each value is that user's estimated share of the load.
 
     A client without a login is listed by its address.
     """

@@ -39,8 +39,10 @@ class ScrubStatus(msgspec.Struct, frozen=True, kw_only=True):
     recent_repairs: int = 0
     """The number of segments and indexes that were repaired in the last day."""
     holes: int = 0
-    """The number of holes (ranges of lost offsets) in the logs, plus the number of partitions whose replicas differ
-    (`differences`).
+    """The sum of two counts:
+
+    - The holes (ranges of lost offsets) in the logs.
+    - The partitions whose replicas differ (`differences`).
 
     The two are added because the scrub command of release 0.5 reads only this field. That command would otherwise
     report a broker with differing replicas as healthy.

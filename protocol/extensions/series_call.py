@@ -63,7 +63,7 @@ class TopicValues(NamedTuple):
 
 
 class GroupValues(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The lag of the consumer groups during the interval that one point of a time series covers.
+    """The consumer groups' lag during one time series point, which covers an interval of time.
 
     `lags` has each group's highest lag in the interval. `waited_s` is the longest time for which any group has left a
     record unread.
@@ -79,7 +79,7 @@ class GroupValues(msgspec.Struct, frozen=True, array_like=True, gc=False):
     lower_bounds: bytes
     """The indexes of the groups whose total lag is only a lower bound, because the lag in some partition is unknown."""
     other_lag: float
-    """The total lag of the groups that have no time series of their own."""
+    """The total lag of all groups without their own time series."""
     waited_s: float
     is_lag_lower_bound: bool
     is_wait_lower_bound: bool
@@ -110,8 +110,9 @@ class SeriesPoint(msgspec.Struct, kw_only=True, array_like=True, gc=False):
     `lacks_topics` says the same for topics.
     """
     fenced_brokers: tuple[int, ...] = ()
-    """The ids of the brokers that were fenced when any sample of this time series point was taken. Barnabas 0.7.0 does
-    not report these ids.
+    """The ids of the brokers that were fenced in at least one of this time series point's samples.
+
+    Barnabas 0.7.0 does not report these ids.
     """
 
 

@@ -1,7 +1,7 @@
 """The record header that carries the topic id of a committed offset.
 
 OffsetCommitValue has a field for the topic id only from version 4 on, but tools such as CMAK and Burrow cannot read
-version 4. When the value is written in an older version, the 16 bytes of the id go into a record header instead. The
+version 4. So when the value is written in an older version, the 16-byte id goes into a record header instead. The
 header does no harm in Apache Kafka: its coordinator reads only keys and values, and its log cleaner keeps headers.
 
 The header exists only in the log. In memory, the id is always a field of the value. `protocol/native/topic_id.c` is the

@@ -1,7 +1,7 @@
 """ApiVersions (API key 18): which APIs, versions and features a node supports.
 
-The response header is always version 0 (KIP-511), so that a client can read the response to a version the node does not
-know.
+The response header is always version 0 (KIP-511). So a client can read the response even if the node does not know the
+request's version.
 """
 
 from __future__ import annotations

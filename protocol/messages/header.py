@@ -1,7 +1,7 @@
 """Headers in front of every request and response.
 
-The client id keeps its int16 length in request header version 2, because a server has to read it before knowing whether
-the request's version is supported. Which header version goes with which request is decided in `protocol.apis`.
+Even in request header version 2, the client id has an int16 length. That is because a server must read the client id
+before it knows whether it supports the request's version. `protocol.apis` chooses the header version for each request.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Loads the optional C extension as `native`, which is None if no build matches this Python and these sources.
+"""Loads the optional C extension as `native`. If no build matches this Python and this source code, `native` is None.
 
 In a checkout the build may be stale or for another Python. The pure Python versions of the extension's functions are
 then used, as they are on a machine without a C compiler. To read the C sources, start at `module.c`.
@@ -7,8 +7,8 @@ Besides the message codec and the fast paths of produce and fetch, the extension
 
 - Recovery, followers and the scrubber check runs of batches in C (`storage/batch_run.py`). `crc.c` computes their
   checksums with the processor's instructions, or else with tables.
-- `marking.c` finds the live objects in short steps, so that a full run of Python's garbage collector does not stall the
-  event loop (`broker/environment/gc_marking.py`).
+- `marking.c` finds the live objects in short steps. That keeps a full garbage collection from stalling the event loop
+  (`broker/environment/gc_marking.py`).
 - `sync_pool.c` syncs files on threads that never need the interpreter lock. Otherwise, a busy event loop would make
   each synced write wait for that lock several times.
 """

@@ -7,9 +7,9 @@
     | producer id | producer epoch | base sequence | records count | records, compressed as the attributes say
 
 `batch length` counts what follows it. The CRC-32C covers everything from the attributes on, so a broker sets base
-offset and leader epoch without recomputing the CRC. A RecordBatch holds the header's values, read once, and a
-memoryview of the whole batch; nothing is copied or decompressed before someone asks for records. Messages of the
-formats 0 and 1, which old segments may still hold, come out as LegacyRecordBatch (legacy.py). Kafka's counterpart:
+offset and leader epoch without recomputing the CRC. A RecordBatch reads the header's values once, and keeps a
+memoryview of the whole batch. Nothing is copied or decompressed until a caller asks for records. Old segments may still
+hold messages in format 0 or 1. These are returned as LegacyRecordBatch (legacy.py). Kafka's counterpart:
 DefaultRecordBatch; KIP-98.
 """
 
@@ -55,8 +55,8 @@ _PREFIX = Struct(">qiib")
 class RecordBatch:
     """A view of one record batch, with an attribute for each header field.
 
-    `size` is the batch's size in bytes, including the 12-byte prefix, and `position` is where it starts in the buffer
-    that it was read from.
+    `size` is the batch's size in bytes, including the 12-byte prefix. `position` is where the batch starts in the
+    buffer that it was read from.
     """
 
     __slots__ = (

@@ -1,9 +1,9 @@
-"""Writing record batches: for the coordinators, the metadata log, the cleaner and tests.
+"""Builds record batches for the coordinators, the metadata log, the cleaner and tests.
 
 A RecordsBuilder collects encoded records and puts one header before them. Offsets increase by one, unless the caller
 gives them. The base timestamp is the first record's timestamp, as in Kafka's clients. Producers' batches are stored as
-they are, without a builder. Kafka's counterpart: MemoryRecordsBuilder, and for the batches of one control record
-MemoryRecords.with...; KIP-98, KIP-595, KIP-630.
+they are, without a builder. Kafka's counterpart: MemoryRecordsBuilder, and MemoryRecords.with... for batches with a
+single control record; KIP-98, KIP-595, KIP-630.
 """
 
 from __future__ import annotations
@@ -240,8 +240,8 @@ def _marker_record(marker: EndTransactionMarker) -> bytes:
 def build_empty_batch(first_offset: int, last_offset: int) -> bytes:
     """Returns a batch without records that covers the given offsets, like the empty batches that compaction leaves.
 
-    A consumer that fetches it advances past those offsets. If the offsets were simply missing at the end of the log,
-    the consumer would not get past them until the next record arrives.
+    A consumer that fetches it advances past those offsets. Without the batch, the consumer could not get past missing
+    offsets at the end of the log until the next record arrives.
     """
     covered = COVERED.pack(0, last_offset - first_offset, NO_TIMESTAMP, NO_TIMESTAMP, NO_PRODUCER_ID, -1, -1, 0)
     return seal(first_offset, NO_PARTITION_LEADER_EPOCH, covered, b"") + covered

@@ -1,8 +1,8 @@
 """Compresses and decompresses the records of a batch (the bytes after its header) with gzip, snappy, lz4 or zstd.
 
 The output matches Kafka's Compression.wrapForOutput: snappy uses the xerial stream format, and lz4 is one frame of
-independent 64 KB blocks. Input is accepted only if Kafka's wrapForInput would accept it, because data that Java
-consumers cannot read must not enter a log. Malformed input raises DecodeError.
+independent 64 KB blocks. A log must never hold data that Java consumers cannot read. So input is accepted only if
+Kafka's wrapForInput would accept it. Malformed input raises DecodeError.
 
 Decompression takes bounded memory and time. `max_bytes` limits the output before it is allocated, and the size of the
 input limits the number of blocks and chunks. The number of gzip members has a fixed limit.
@@ -89,7 +89,7 @@ def _too_large(codec: str, max_bytes: int) -> DecodeError:
 
 
 def _blocks_max(size: int) -> int:
-    """Returns the maximum number of blocks that is accepted in `size` bytes of compressed data.
+    """Returns the limit on the number of blocks in `size` bytes of compressed data.
 
     The limit is far above what any encoder writes, but keeps crafted input from wasting time.
     """
@@ -297,7 +297,7 @@ def _decompress_lz4_with_cramjam(frame: memoryview, size_max: int, max_bytes: in
 def with_lz4_header_checksum(data: Buffer) -> bytes:
     """Returns a copy of an lz4 frame with its header checksum corrected.
 
-    Clients of message format 0 computed that checksum wrongly, so Kafka ignores it in messages of that format
+    Clients that used message format 0 computed the checksum wrongly. So Kafka ignores the checksum in that format
     (KAFKA-3160).
     """
     import xxhash

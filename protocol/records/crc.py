@@ -1,4 +1,4 @@
-"""The checksum of batches, CRC-32C, from the compiled part of the package crc32c.
+"""CRC-32C, the checksum of record batches. Only the compiled module is imported from the crc32c package.
 
 Importing the whole package would load its command line tool and look up its version, which takes a tenth of a node's
 startup time. If the compiled module is not found in its usual place, the whole package is imported.

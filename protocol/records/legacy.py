@@ -43,7 +43,8 @@ _FIELDS_POSITIONS: Final = (18, 26)
 
 
 class LegacyRecordBatch(RecordBatch):
-    """A message of format 0 or 1, or a compressed wrapper of several, with the interface of a `RecordBatch`.
+    """Gives a message in format 0 or 1 the interface of a `RecordBatch`. The message may be a compressed wrapper around
+    several others.
 
     The old formats lack some header fields. Such a field has its value for "none": for example, the producer id is -1.
     """

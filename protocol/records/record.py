@@ -4,9 +4,9 @@
     | key_length varint | key | value_length varint | value | headers_count varint
     | { key_length varint | key | value_length varint | value }*
 
-A length of -1 means null. Reading is strict: every length must fit into the record that holds it, the record into its
-payload, and the last record must end where the payload does. Anything else raises DecodeError. The loop over records
-also has a C version (see walk.py). Kafka's counterpart: DefaultRecord; KIP-82 (headers), KIP-98 (the format).
+A length of -1 means null. Reading is strict. Every length must fit into its record, and every record into the batch's
+payload. The last record must end where the payload ends. Anything else raises DecodeError. The loop over records also
+has a C version (see walk.py). Kafka's counterpart: DefaultRecord; KIP-82 (headers), KIP-98 (the format).
 """
 
 from __future__ import annotations

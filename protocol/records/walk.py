@@ -7,8 +7,9 @@
 - The offset deltas are 0, 1, 2, ...
 - The timestamps fit in 64 bits.
 
-It returns the largest timestamp, and the records that break a rule of the topic: a missing key, or a timestamp out of
-range. The Produce response lists each of those records. A caller that needs record objects uses `decode_records`.
+It returns the largest timestamp, and the records that break one of the topic's rules. Such a record lacks a required
+key, or has a timestamp out of range. The Produce response lists each of those records. A caller that needs record
+objects uses `decode_records`.
 
 Both functions exist in C (walk.c) and in Python (here and in record.py), with equal results for every input. The C
 version is used if it was built. Kafka's counterpart: LogValidator.validateRecord over DefaultRecordBatch.iterator.
@@ -106,8 +107,8 @@ def walk_pure(
     """Validates a batch's records in pure Python, exactly like `_native.walk`.
 
     Returns (error code, record index, largest timestamp, rule violations). If a record is malformed, the error code
-    says how, and the index says which record. Otherwise the code is 0. The rule violations are the records that lack a
-    required key or have a timestamp out of range, or None if there are no such records.
+    says how, and the index says which record. Otherwise the code is 0. The rule violations list each record that lacks
+    a required key or has a timestamp out of range. If no record does, None takes the place of that list.
     """
     largest = NO_TIMESTAMP
     found: list[tuple[int, int, int]] = []

@@ -1,4 +1,4 @@
-"""SCRAM as Kafka implements it: stateless functions for the messages of an exchange, and for their keys and proofs.
+"""SCRAM as Kafka implements it. These stateless functions handle the messages, keys and proofs of an exchange.
 
     client  n,,n=alice,r=CLIENT                        (n,,n=TOKEN_ID,r=CLIENT,tokenauth=true with a delegation token)
     server  r=CLIENTSERVER,s=SALT,i=4096

@@ -82,7 +82,7 @@ def _reference(line: str) -> Reference:
 def level(context: RequestContext) -> Mapping[str, Any]:
     """Returns the template values of the form that sets a compatibility level.
 
-    The level is that of a subject, or of the whole registry if no subject is given.
+    The level applies to the given subject. Without a subject, it applies to the whole registry.
     """
     registry = context.serde.registry
     return {

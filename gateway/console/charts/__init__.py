@@ -1,4 +1,5 @@
-"""Charts of the brokers' time series, or of the console's own polls if the brokers record no time series.
+"""Charts of the brokers' time series. If the brokers record none, the charts show data that the console has polled
+itself.
 
 `table.py` lists the charts, so a new chart needs an entry there. `admin/series.py` combines the values of all brokers.
 

@@ -58,7 +58,7 @@ class Timeline(NamedTuple):
     end_ms: int
     moments: Sequence[Moment]
     step_ms: int = 0
-    """The length of the time interval that each point of the chart covers.
+    """How much time each point of the chart covers.
 
     It is zero if the points come from the console's own polls of the cluster.
     """
@@ -176,9 +176,9 @@ def _find_runs(flags: Iterable[bool]) -> list[tuple[int, int]]:
 def _trace(spans: Sequence[tuple[float, float]], heights: Sequence[str | None], first: int, end: int) -> str:
     """Returns the SVG path of a chart line through the points from index `first` to `end - 1`.
 
-    Each point stands for a time interval. `spans` has the left and right x coordinates of each interval, and `heights`
-    has the y coordinate, or None if there is no data. The line passes through the middle of each interval. At both ends
-    of the data, and next to a gap, the line continues to the interval's edge.
+    Each point stands for a time interval. `spans` has each interval's left and right x coordinates. `heights` has each
+    interval's y coordinate, or None if the interval has no data. The line passes through the middle of each interval.
+    At both ends of the data, and next to a gap, the line continues to the interval's edge.
 
     The path ends with a stroke of zero length, so that a line with only one point is still visible.
     """

@@ -1,4 +1,4 @@
-"""Parses the `range` parameter of a page's URL, which selects the time range of the page's charts. Pure."""
+"""Parses a page's `range` URL parameter, which selects the time range for the charts. Pure."""
 
 from __future__ import annotations
 
@@ -43,8 +43,8 @@ def choose_range(text: str, extent: HistoryExtent | None, *, has_live: bool) -> 
     The `TimeRange` is None for live charts, which show the console's own polls of the cluster. The default range is a
     day, or less for a new cluster.
 
-    If the user chooses "week" but the brokers have recorded at most a day, the result is the name "week" with the
-    `TimeRange` of a day. The charts then show the same data at a higher resolution.
+    Suppose that the user chooses "week", but the brokers have recorded at most a day. The returned name is then "week",
+    and the `TimeRange` is one day. The charts then show the same data at a higher resolution.
     """
     if extent is None or (has_live and text == LIVE):
         return LIVE, None

@@ -15,7 +15,7 @@ from gateway.console.records.decoding import RecordDecoder
 from protocol.records.record import Record
 
 PARAMETERS: Final = ("key_format", "value_format", "header_format")
-"""The names of the query parameters that select a display format, in the order of the fields of `Formats`."""
+"""The query parameters that select a display format. They are in the same order as the fields of `Formats`."""
 _INNER_KEYS: Final = ("int32", "int64", "uuid")
 
 

@@ -33,7 +33,7 @@ class ScanResult(NamedTuple):
     log_start: int = 0
     """The partition's log start offset if retention has deleted a part of the scanned range, and otherwise 0."""
     truncated: int = 0
-    """The number of offsets in the range that lie beyond the end of the log."""
+    """How many offsets of the scanned range lie beyond the log end offset."""
 
 
 def scan(

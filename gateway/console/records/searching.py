@@ -1,8 +1,8 @@
 """Finds the records of a batch that match a search. Records are searched as they are shown, after decoding.
 
-Nearly all batches have no match, so two cheap checks try to rule out a whole batch before its records are searched one
-by one. The first check searches the batch's undecoded bytes. The second searches all of the batch's keys together, and
-likewise its values and its headers.
+Nearly all batches have no match. So two cheap checks first try to rule out a whole batch, before its records are
+searched one by one. The first check searches the batch's undecoded bytes. The second searches all of the batch's keys
+together, and likewise its values and its headers.
 """
 
 from __future__ import annotations
@@ -82,9 +82,10 @@ class Search(NamedTuple):
 def _may_have_schemas(payload: bytes, records: Sequence[RawRecord]) -> bool:
     """Whether any record in a batch may carry a schema id.
 
-    A schema id is stored either in a record header, or at the start of a key or value, after a zero byte (Confluent's
-    magic byte). Byte strings that begin with zero sort before all others. So if any key or value has the magic byte,
-    the smallest one has it too, and only the smallest key and value are checked.
+    A schema id is stored in a record header, or at the start of a key or value. In a key or value, the id follows a
+    zero byte (Confluent's magic byte). Byte strings that begin with zero sort before all others. So if any key or value
+    has the magic byte, the smallest one has it too. It is therefore enough to check the smallest key and the smallest
+    value.
     """
     smallest = (min(filter(None, map(_COLUMNS[part], records)), default=b"") for part in ("value", "key"))
     return any(each.startswith(MAGIC) for each in smallest) or _HEADER_SUFFIX in payload

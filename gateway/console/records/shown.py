@@ -18,7 +18,7 @@ from protocol.records.record import Record
 CUT: Final = 400
 """How many bytes of a key or value are shown in the list of records. The user can open a record to see the rest."""
 WHOLE_MAX: Final = 1 << 20
-"""The maximum number of bytes of a key or value that the page for a single record shows.
+"""The page for a single record shows at most this many bytes of a key or value.
 
 Longer data gets a download link.
 """

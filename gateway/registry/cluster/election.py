@@ -5,8 +5,8 @@ Only the leader writes to `_schemas`. In each registry, a thread joins the group
 A registry trusts the election result for one session timeout after its last successful heartbeat. After that, the group
 may have elected another leader.
 
-Joining the group can be slow: the coordinator may wait for `group.initial.rebalance.delay.ms`, or for the session of a
-killed registry to expire. The registry's first write should not have to wait that long. So before joining, a registry
+Joining the group can be slow. The coordinator may wait for `group.initial.rebalance.delay.ms`, or until a killed
+registry's session expires. The registry's first write should not have to wait that long. So before joining, a registry
 lists the group's members. If the group is empty, or all members have this registry's own URL, the registry acts as
 leader at once.
 

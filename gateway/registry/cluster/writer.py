@@ -104,8 +104,10 @@ class Writer:
         those records, as a map from key to value. The other registry wins a conflict: if our batch has overwritten one
         of its records, this method writes that record again.
 
-        Returns True if there was no conflict. Returns False if our batch has overwritten one of the other registry's
-        records, or if this registry rejected one of our records as invalid when reading it back.
+        Returns True if there was no conflict. Returns False in two cases:
+
+        - Our batch has overwritten one of the other registry's records.
+        - This registry read one of our records back, and rejected it as invalid.
         """
         covered = [
             TopicRecord(key, between[key]) for key, value in batch if between.get(key, value) != value and key != _NOOP

@@ -2,7 +2,7 @@
 
 The registry only stores them, and clients run the rules.
 
-Maps and sets are sorted, and empty ones are left out, so that equal contracts are encoded identically and give the same
+Maps and sets are sorted, and empty ones are left out. So equal contracts have the same encoding, and give the same
 schema GUID.
 """
 

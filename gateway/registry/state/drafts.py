@@ -28,7 +28,7 @@ from schemas.protobuf.enum_order import with_zero_first
 
 
 class RegisterSchemaRequest(Json):
-    """The body of a request that submits a schema, for example to register it or to look it up."""
+    """The body of a request that submits a schema, for example for a registration or a lookup."""
 
     schema: str | None = None
     schema_type: str | None = None

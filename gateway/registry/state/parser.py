@@ -2,8 +2,8 @@
 
 Callers hold the lock on the registry's state. But a slow schema must not delay other requests. So a caller can open a
 `Parser.releasing` block, in which the parser releases the lock during each parse and comparison. In such a block, any
-call to the parser lets other threads change the state, and the caller must iterate over copies of the state's dicts and
-lists.
+call to the parser lets other threads change the state. The caller must therefore iterate over copies of the state's
+dicts and lists.
 """
 
 from __future__ import annotations
@@ -32,7 +32,8 @@ from schemas.schema import Incompatibility
 T = TypeVar("T")
 
 KEPT_CHARACTERS_MAX: Final = MAX_SCHEMA_CHARACTERS // 2
-"""The size limit of the cache of parsed schemas, as the total length of their texts, including references.
+"""The size limit for the cache of parsed schemas. The size is the total length of the schemas' texts, including
+references.
 
 A single schema above the limit is still cached, but evicts all others.
 """
@@ -57,7 +58,7 @@ class Fingerprints(NamedTuple):
     """The hash of the schema's normalized text.
 
     It is set for Avro schemas, and for any schema that Karapace may have written. Karapace sorts JSON keys before it
-    stores a schema, so the stored text can differ from the client's text until both are normalized.
+    stores a schema. So the stored text may match the client's text only after both are normalized.
     """
     resolved: bytes = b""
     """The hash of an Avro schema with its references inlined, which is the form that Java's serializer sends."""

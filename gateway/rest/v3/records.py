@@ -184,8 +184,8 @@ class _Stream:
     ) -> bytes | None:
         """Serializes a record's key or value, and returns the bytes. `part` is "key" or "value".
 
-        It also adds the type, size and schema to `fields`, for the response. If one of the `headers` holds the schema
-        id of that key or value, that header is updated.
+        It also adds the type, size and schema to `fields`, for the response. If `headers` has a schema id header for
+        this key or value, that header is updated.
         """
         if given is None or given.data == NULL:
             return None
@@ -285,7 +285,7 @@ class Splitter:
 
     @property
     def held_bytes(self) -> int:
-        """The number of buffered bytes of the JSON object that is not yet complete."""
+        """How many bytes are buffered for the JSON object that is still incomplete."""
         return len(self._held)
 
     def objects(self, piece: bytes) -> Iterator[bytes]:
