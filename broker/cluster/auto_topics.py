@@ -1,5 +1,5 @@
-"""Automatic topic creation: for topics that clients ask about, and for the internal topics of coordinators and streams
-groups.
+"""Creates topics automatically. These are missing topics that clients ask about, and the internal topics that
+coordinators and streams groups need.
 
 If several clients ask for the same missing topic, only one request goes to the controller. The broker delays its
 responses to these clients until the topic exists. That is faster than letting them retry: creation takes milliseconds,
@@ -215,8 +215,9 @@ class AutoTopics:
             await self._notifier.wait(left_s)
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
-        """Notes which topics exist. This metadata publisher runs after the publishers that make new topics usable, so
-        the broker can already serve every topic that is noted here."""
+        """Notes which topics exist. This metadata publisher runs after the publishers that make new topics usable. So
+        the broker can already serve every topic that is noted here.
+        """
         self._topics = image.topics
         self._registered_brokers = len(image.cluster.brokers)
         self._notifier.notify()

@@ -1,4 +1,5 @@
-"""The channel to the active controller, for the broker's own requests and for forwarded client requests.
+"""The channel to the active controller. It carries the broker's own requests, and the client requests that the broker
+forwards.
 
 If the active controller is in this process, it gets each request immediately, so the requests of a connection keep
 their order. If it is on another node, the channel sends the request to the quorum leader that this node knows. During
@@ -210,7 +211,7 @@ class ClusterControllerChannel:
                 backoff.reset()
 
     async def _wait_for_controller(self, pause_s: float) -> bool:
-        """Waits until the quorum leader changes, or for at most `pause_s`. Returns whether it has changed."""
+        """Waits until the quorum leader changes, but no longer than `pause_s`. Returns whether the leader changed."""
         self._changed.clear()
         try:
             async with asyncio.timeout(pause_s):

@@ -30,7 +30,7 @@ class ClusterFileState:
         """Whether the auto-creation of topics is suspended.
 
         It is suspended until this broker knows which topics the cluster file declares. It is also suspended while the
-        file is being applied to an empty cluster, because the file's defaults must be set before any topic is created.
+        file is being applied to an empty cluster. That way, the file's defaults are set before any topic is created.
         """
 
     def status(self) -> ApplyStatus | None:

@@ -127,8 +127,8 @@ class PeerProbes:
         self._reached: set[Target] = set()
         """The listeners that a probe has reached at least once. A failed probe of such a listener counts as a fault.
 
-        A listener stays in this set when its broker restarts, so that a port that is blocked after the restart is
-        noticed.
+        A listener stays in this set when its broker restarts. So the probes notice if the port is blocked after the
+        restart.
         """
 
     def update(self, cluster: ClusterImage, targets: list[Target]) -> None:
@@ -169,8 +169,8 @@ class PeerProbes:
     def describe(self, responsive_s: float) -> Iterator[ListenerHealth]:
         """Yields the health of each probed listener.
 
-        `responsive_s` is the time since this process last stalled. The reported duration of a failure is capped at that
-        time, because a stall of this process also makes its probes time out.
+        `responsive_s` is the time since this process last stalled. A stall of this process also makes its probes time
+        out. So a failure's reported duration is capped at `responsive_s`.
         """
         now_s = self._clock.monotonic()
         # A failure takes longer than a success, so a part of a peer's first results would look too good.

@@ -7,11 +7,11 @@
     SHUTTING_DOWN    nothing more is sent
 
 The broker reports its state in heartbeats, with at most one in flight. It sends one every
-`broker.heartbeat.interval.ms`. It also sends one at once when it has registered, caught up or become ready, when a
-directory fails or fills up, and at shutdown. So startup has no fixed delays.
+`broker.heartbeat.interval.ms`. It also sends one at once when it has registered, caught up or become ready. So startup
+has no fixed delays. A heartbeat also goes out at once at shutdown, and when a directory fails or fills up.
 
-A heartbeat may also carry reports on the broker's logs and health. A report that cannot be built, encoded or decoded is
-left out, and the heartbeat goes ahead without it.
+A heartbeat may also carry reports on the broker's logs and health. If a report cannot be built, encoded or decoded, the
+heartbeat goes ahead without that report.
 
 Counterpart: BrokerLifecycleManager, ControllerRegistrationManager (KIP-631, KIP-858, KIP-919).
 """

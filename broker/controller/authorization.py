@@ -198,8 +198,7 @@ def _refuse_config_change(change: ConfigChange, requester: Requester, image: Met
 
 
 def _find_new_dead_letter_topics(change: ConfigChange, image: MetadataImage) -> Iterator[str]:
-    """Yields the name of the dead letter topic that this change sets for a group, unless the group already uses that
-    topic.
+    """If this config change gives a group a different dead letter topic, yields that topic's name.
 
     The caller authorizes access to that topic. An unchanged topic is skipped, because tools resend unchanged settings.
     """

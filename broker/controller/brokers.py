@@ -283,7 +283,7 @@ def heartbeat_records(
     current: BrokerControlState,
     following: BrokerControlState,
 ) -> Steps[list[VersionedRecord]]:
-    """Returns the records for a heartbeat that changes the state of the broker or of its directories."""
+    """Returns the metadata records for a heartbeat that changes the broker's state or the state of its directories."""
     records: list[VersionedRecord] = []
     broker = view.image.cluster.brokers[request.broker_id]
     metadata_version = view.image.features.metadata_version

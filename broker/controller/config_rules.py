@@ -71,8 +71,8 @@ class NodeConfigRules:
 
     @staticmethod
     def is_list(resource_type: int, key: str) -> bool:
-        """Whether the key's value is a list, and so supports the APPEND and SUBTRACT operations. As in Kafka, this is
-        False for all keys of client metrics and groups.
+        """Whether the key's value is a list, and so supports the APPEND and SUBTRACT operations. As in Kafka, the
+        result is always False for client metrics configs and group configs.
         """
         found = _KEYS.get(resource_type, {}).get(key)
         return found is not None and found.type is Type.LIST and resource_type != ResourceType.GROUP

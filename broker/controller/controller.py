@@ -3,7 +3,7 @@
     request -> pure function (speculative image) -> records + response
             -> replayed into the speculative image -> appended -> committed, and published on this node -> answered
 
-The speculative image is the committed metadata plus the uncommitted records that this controller has appended. So each
+The speculative image is the committed metadata, plus this controller's appended but uncommitted records. So each
 request sees the effects of earlier requests, even before they are committed. Requests are processed one at a time, in
 steps that yield to the event loop (event_queue.py).
 

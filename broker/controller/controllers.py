@@ -1,7 +1,7 @@
-"""Registers and unregisters controllers (KIP-919). Nodes use the registrations to find controllers and to check feature
-upgrades.
+"""Registers and unregisters controllers (KIP-919). Nodes need the registrations when they look for controllers or check
+a feature upgrade.
 
-Counterpart: the parts about controllers of ClusterControlManager.
+Counterpart: the controller registration code in ClusterControlManager.
 """
 
 from __future__ import annotations

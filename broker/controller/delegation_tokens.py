@@ -1,7 +1,7 @@
 """Creates, renews and expires delegation tokens.
 
-The API handler that receives the request checks whether the connection may request tokens, and for which users.
-Counterpart: DelegationTokenControlManager (KIP-48, KIP-900).
+The API handler, not this module, checks whether the connection may request tokens, and on whose behalf. Counterpart:
+DelegationTokenControlManager (KIP-48, KIP-900).
 """
 
 from __future__ import annotations

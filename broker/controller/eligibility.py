@@ -36,7 +36,8 @@ Response = TypeVar("Response")
 
 
 def add_min_isr_changes(view: ControllerView, result: ControllerResult[Response]) -> Steps[ControllerResult[Response]]:
-    """Adds to `result` the partition records that a change of min.insync.replicas or of the ELR feature requires.
+    """Adds the partition records that are needed when min.insync.replicas or the ELR feature changes. They are added to
+    the records in `result`.
 
     For each partition whose minimum changes:
 

@@ -3,9 +3,9 @@
 Apache Kafka moves all leaderships at once. With hundreds of partitions, all their clients then authenticate with the
 new leaders at the same moment, which delays writes.
 
-Here the controller moves the leaderships in steps. Each step is a few ordinary elections among in-sync replicas, and
-the stopping broker stays active and in every ISR. The controlled shutdown follows, and moves any leaderships that are
-left. A broker with few leaderships goes straight to the controlled shutdown.
+Here the controller moves the leaderships in steps. Each step is a few ordinary elections among in-sync replicas.
+Meanwhile, the stopping broker stays active, and remains in every ISR. The controlled shutdown follows, and moves any
+leaderships that are left. A broker with few leaderships goes straight to the controlled shutdown.
 
 The stopping broker's heartbeats trigger the steps; it sends one every 50 ms. The schedule of the steps is kept only in
 memory, so a new controller starts it over.

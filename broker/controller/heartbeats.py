@@ -60,8 +60,11 @@ class BrokerHeartbeats:
         entry.is_heard = True
 
     def is_silent(self, broker_id: int, epoch: int) -> bool:
-        """Whether the broker may be dead. That is so if this controller has never had a heartbeat from the broker, if
-        the broker's heartbeat connection is broken, or if the broker's session has expired.
+        """Whether the broker may be dead. That is so in any of these cases:
+
+        - This controller has never had a heartbeat from the broker.
+        - The broker's heartbeat connection is broken.
+        - The broker's session has expired.
         """
         entry = self._brokers.get(BrokerIncarnation(broker_id, epoch))
         return entry is None or not entry.is_heard or entry.is_lost or entry.contact_time_s is None

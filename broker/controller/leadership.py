@@ -101,8 +101,8 @@ def leader_and_isr_records(
     `broker_to_remove` as dead, whatever the image says.
 
     `restart` is set if the broker is registering after a restart. If its shutdown was unclean, it may have lost
-    acknowledged records, and is removed from the eligible leader replicas (ELR) too. Replicas of `broker_to_remove`
-    that are in one of `lost_directories` are marked as lost.
+    acknowledged records, and is removed from the eligible leader replicas (ELR) too. If `broker_to_remove` has replicas
+    in `lost_directories`, these replicas are marked as lost.
     """
 
     def is_acceptable(broker_id: int) -> bool:
@@ -137,8 +137,10 @@ def records_without(view: ControllerView, broker_id: int) -> Steps[list[Versione
 
 
 def reported_log_records(view: ControllerView, reports: LogReports) -> Steps[list[VersionedRecord]]:
-    """Returns the records of the leader elections that have become possible because a broker has reported the end
-    offsets of its logs."""
+    """Elects the leaders that can be chosen now that a broker has reported its log end offsets.
+
+    Returns the metadata records for these elections.
+    """
     partitions = []
     for report in reports.logs:
         topic = view.image.topics.by_id.get(report.topic_id)

@@ -1,4 +1,5 @@
-"""Chooses the leader of a partition that has no eligible replica, from the log ends that its replicas report.
+"""Chooses a leader for a partition that has no eligible replica. The choice is based on the log ends that the replicas
+report.
 
 A power failure can stop all replicas at once, and each may lose a different number of unsynced records. Kafka assumes
 that replicas fail independently. It elects the last known leader, which may now have the shortest log. Here each
@@ -119,12 +120,11 @@ def choose_leader(
 
 
 def _is_replaceable(broker_id: int, state: ElectionState) -> bool:
-    """Whether to leave a replica out of the election, because its log end looks corrupt and another replica can lead.
+    """Whether to leave a replica out of the election because its log end looks corrupt.
 
     A flipped bit in the offset of a log's last batch can make that log seem the longest. The damage shows as a gap in
     the offsets before the last batch. A replica with such a gap is left out only if another replica can take its place.
-    That other replica must be a former ISR or ELR member, have no such gap, and have a log that is at least as
-    complete.
+    That other replica must be a former ISR or ELR member without such a gap. Its log must also be at least as complete.
 
     Compaction also leaves gaps in the offsets, but only among old records. The log of an in-sync replica ends with
     newer records, so these gaps are not mistaken for damage.
@@ -156,11 +156,11 @@ def _extends(report: LogReport, last_epoch: int, end_offset: int) -> bool:
 
 
 def _log_end(report: LogReport, reports: Collection[LogReport]) -> tuple[int, int]:
-    """Returns (last leader epoch, end offset) of a reported log, as the key for finding the longest log.
+    """Returns a reported log's (last leader epoch, end offset). This pair is the sort key for finding the longest log.
 
-    Logs are compared by epoch first. But if retention has deleted all records of a log, the log has no last epoch, and
-    would lose against logs that end earlier. So an empty log borrows an epoch from `reports`. Among the logs that do
-    not end later than the empty log, it takes the highest last epoch.
+    Logs are compared by epoch first. But a log has no last epoch once retention has deleted all its records. Such an
+    empty log would lose even against logs that end earlier. So an empty log borrows an epoch from `reports`. It takes
+    the highest last epoch among the logs that end at or before its own end offset.
     """
     if report.last_epoch != UNKNOWN:
         return report.last_epoch, report.end_offset

@@ -147,7 +147,7 @@ class PartitionChange:
 
     @property
     def _is_isr_stale(self) -> bool:
-        """Whether the partition is leaderless, and its stored ISR lists replicas that may not be in sync.
+        """Whether both hold: the partition is leaderless, and its stored ISR lists replicas that may not be in sync.
 
         Without the ELR feature, the metadata must never have an empty ISR. So when the last in-sync replicas go down,
         the ISR keeps listing them, although they may lose records in the crash. They cannot simply lead again: their

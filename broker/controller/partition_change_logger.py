@@ -33,8 +33,7 @@ LINES_MAX: Final = 10
 """The maximum number of log lines for each kind of change in one period."""
 PERIOD_S: Final = 10.0
 GROUPS_MAX: Final = 5
-"""The maximum number of groups of similar partition changes that a summary line in the log lists. The largest groups
-are chosen."""
+"""A summary line in the log groups similar partition changes. It lists at most this many groups, the largest ones."""
 
 
 class _ChangeCategory:

@@ -1,8 +1,14 @@
 """The active controller's periodic tasks, driven by one timer for the next due task.
 
-The tasks fence brokers with expired sessions, give leadership back to preferred replicas, elect unclean leaders where
-topics allow it, remove expired delegation tokens, and write a NoOpRecord when the log is idle. Counterpart:
-PeriodicTaskControlManager (KIP-835).
+The tasks are:
+
+- Fence brokers whose sessions have expired.
+- Give leadership back to preferred replicas.
+- Elect unclean leaders where topics allow it.
+- Remove expired delegation tokens.
+- Write a NoOpRecord when the log is idle.
+
+Counterpart: PeriodicTaskControlManager (KIP-835).
 """
 
 from __future__ import annotations

@@ -2,14 +2,14 @@
 machine.
 
 The partitions of one request go through the racks in round-robin order, and within each rack through its brokers. Both
-orders start at a random position. This spreads the replicas of each partition, and also the partitions themselves. So
-that assignments do not repeat, the racks and brokers are shuffled after every N partitions, where N is the number of
+orders start at a random position. This spreads the replicas of each partition, and also the partitions themselves.
+After every N partitions, the racks and brokers are shuffled, so that assignments do not repeat. N is the number of
 unfenced brokers.
 
 The brokers of one machine (`common/machines.py`) fail together. So machines take turns within a rack. A machine gets a
 second replica of a partition only if every other machine has one. Machines that are down are included in this rule,
-because an assignment lasts much longer than a restart. If each machine has one broker, and either all or no brokers
-have a rack, replicas are placed as by Apache Kafka.
+because an assignment lasts much longer than a restart. The placement is the same as Apache Kafka's if two conditions
+hold: each machine has one broker, and either all brokers have a rack or none has.
 
 Some brokers are avoided:
 
@@ -52,8 +52,8 @@ T = TypeVar("T")
 class ReplicaPlacer:
     """Places the replicas of new partitions.
 
-    One placer is used for all topics of a request, so that the replicas are also spread evenly across these topics as a
-    whole.
+    All topics in a request share one placer. So the replicas are spread evenly for the request as a whole, not only for
+    each topic.
     """
 
     def __init__(

@@ -43,8 +43,13 @@ UNCLEAN_LEADER_ELECTION = "unclean.leader.election.enable"
 class EffectiveConfig(NamedTuple):
     """A topic setting with its effective value.
 
-    `source` is Kafka's id for where the value comes from: 1 for the topic, 2 for the broker's dynamic settings, 3 for
-    the dynamic default of all brokers, 4 for the properties file, and 5 for the built-in default.
+    `source` is Kafka's id for where the value comes from:
+
+    - 1: the topic.
+    - 2: the broker's dynamic settings.
+    - 3: the dynamic default for all brokers.
+    - 4: the properties file.
+    - 5: the built-in default.
     """
 
     name: str

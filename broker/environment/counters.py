@@ -115,8 +115,10 @@ class TopicStats:
     bytes_in: int = 0
     bytes_out: int = 0
     debugging_bytes_out: int = 0
-    """The part of `bytes_out` that was fetched by brokers rather than consumers, to repair a log or to measure consumer
-    lag."""
+    """The part of `bytes_out` that brokers fetched, rather than consumers.
+
+    Brokers make such fetches to repair a log or measure consumer lag.
+    """
     bytes_rejected: int = 0
     converted: int = 0
     """The number of recompressed records."""

@@ -1,4 +1,4 @@
-"""Resolves host names in such a way that a hanging DNS lookup of one name does not delay the lookups of others.
+"""Resolves host names. If the DNS lookup for one name hangs, it does not delay the lookups for other names.
 
 `getaddrinfo` blocks and cannot be cancelled. The event loop has only two threads for such lookups. If the lookups of
 one name hang, they soon occupy both threads, even after their callers have given up. Here each name has at most one

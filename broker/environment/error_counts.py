@@ -1,8 +1,8 @@
 """Counts the error codes in a response, at any depth.
 
 As in Apache Kafka, the code NONE (success) is counted too, once per topic, partition or group in the response. This
-module generates a counting function for each response class. A response whose codes are all NONE does not need that
-function if the C encoder is used, because the encoder counts these codes itself. Counterpart:
+module generates a counting function for each response class. That function is skipped if the C encoder is used and all
+codes in the response are NONE. In that case, the encoder counts the codes itself. Counterpart:
 AbstractResponse.errorCounts.
 """
 

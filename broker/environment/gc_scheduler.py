@@ -66,8 +66,10 @@ class GcScheduler:
         self._loop.call_later(FULL_COLLECTION_S, self._collect_periodically)
 
     def _on_collection(self, phase: str, info: dict[str, int]) -> None:
-        """After each garbage collection of the youngest generation, schedules another collection of the objects that
-        survived. The garbage collector calls this method, so it can run on any thread."""
+        """Schedules another garbage collection each time the youngest generation has been collected. The scheduled
+        collection covers the objects that survived. The garbage collector calls this method, so it can run on any
+        thread.
+        """
         if phase == "stop" and info["generation"] == 0 and not (self._is_due or self._loop.is_closed()):
             self._is_due = True
             self._loop.call_soon_threadsafe(self._collect_old)
@@ -104,7 +106,7 @@ def count_objects() -> int:
 
     The list from `gc.get_objects` is built, counted and freed in one step that does not release the GIL. That matters
     because the list refers to tuples that other threads are still building. Python cannot resize a tuple that has a
-    second reference, so such a thread would fail if it ran while the list exists.
+    second reference. So such a thread would fail if it ran while the list exists.
     """
     return next(map(len, iter(gc.get_objects, None)))
 

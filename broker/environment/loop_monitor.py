@@ -36,8 +36,8 @@ class LoopMonitor:
     def responsive_s(self) -> float:
         """The seconds since the event loop last stalled.
 
-        The value is 0 while this monitor's timer is overdue. An overdue timer means that the loop has just stalled, and
-        that the timer has not yet had a chance to record the stall.
+        The value is 0 while this monitor's timer is overdue. An overdue timer means that the loop has just stalled. The
+        timer has not yet had a chance to record that stall.
         """
         now_s = self._clock.monotonic()
         return 0.0 if now_s - self._due_s > STALL_S else now_s - self._stalled_s

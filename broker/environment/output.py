@@ -181,8 +181,8 @@ def drain(timeout_s: float = DRAIN_TIMEOUT_S) -> None:
 def _open_standard_descriptors() -> None:
     """Makes sure that the file descriptors of stdin, stdout and stderr are open.
 
-    Otherwise the next opened file, perhaps a segment, would get the number of a closed descriptor, and log output would
-    be written into it.
+    Otherwise, the next file to be opened would get a closed descriptor's number. Log output would then be written into
+    that file, which could be a segment.
     """
     while (fd := os.open(os.devnull, os.O_RDWR)) <= 2:
         os.set_inheritable(fd, True)

@@ -21,12 +21,15 @@ from protocol.extensions.refusals import NAME_CHARACTERS_MAX, Refusal, RefusalKe
 
 ROWS_PER_KIND: Final = 64
 ROWS_PER_OWNER: Final = 16
-"""The maximum number of rows that one (user, group) pair may have in the table of refused requests, for each kind of
-refusal. The limit keeps a single client from pushing all other rows out of the table."""
+"""Limits the rows in the table of refused requests. Each (user, group) pair may have this many rows for each kind of
+refusal. The limit keeps a single client from pushing all other rows out of the table.
+"""
 REPETITIONS: Final = 5
 ATTEMPT_S: Final = 2.0
-"""All refusals within this time of the first one count as a single attempt by the client, because one attempt can
-consist of several requests."""
+"""All refusals within this time after the first one count as a single attempt by the client.
+
+The reason is that one attempt can consist of several requests.
+"""
 BURST_MIN_S: Final = 20.0
 BURST_PAUSE_S: Final = 30.0
 OVERDUE_PAUSES: Final = 3
@@ -34,7 +37,7 @@ WORKING_S: Final = 600.0
 """How long a client counts as working after the node has seen it produce or fetch records.
 
 A denied metadata lookup is not reported as a problem if the client is working. The node learns that a client is working
-only when one of its lookups arrives on a connection that has also carried records. The client's other lookups may use
+in only one way: a lookup arrives on a connection that has also carried records. The client's other lookups may use
 other connections, and may be five minutes apart. This time is long enough to cover them too.
 """
 PERIOD_S: Final = 900.0

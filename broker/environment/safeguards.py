@@ -26,7 +26,7 @@ STRING_BYTES_MAX: Final = 2**15 - 1
 
 class Safeguards:
     """The node's active safeguards: conditions in which the node holds back an action to protect data. Logs one line
-    when a safeguard becomes active and one when it ends, even if callers repeat the same state.
+    when a safeguard becomes active, and one when it ends. Repeated reports of the same state are not logged.
     """
 
     def __init__(self) -> None:

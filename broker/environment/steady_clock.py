@@ -1,5 +1,5 @@
-"""A wall clock that ignores short-lived jumps of the system's time. It is used for retention and for the times of
-backup points.
+"""A wall clock that ignores short-lived jumps of the system's time. Retention and the timestamps of backup points use
+this clock.
 
 When the system's time jumps, this clock ignores the jump and keeps advancing with the monotonic clock. If the new time
 persists, this clock accepts it after a wait.
@@ -30,7 +30,7 @@ class SteadyClock:
         wall clock. `_latest_ms` is the offset that was measured most recently."""
         self._is_doubted = False
         self.jumps = 0
-        """The number of jumps of the system's wall clock that this clock has accepted."""
+        """How many jumps in the system's time this clock has accepted."""
 
     @property
     def ignored_ms(self) -> int:

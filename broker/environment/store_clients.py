@@ -1,10 +1,10 @@
 """Runs jobs on object stores (`storage/remote/jobs.py`) in the node's I/O process.
 
 The store's library brings threads and buffers, and TLS, compression and encryption take CPU time. So all of that runs
-in a child process (`store_process.py`), which starts with the first job and is stopped when idle. A job gets open file
-descriptors instead of paths, because the node may rename or delete the files while the job runs. No record passes
-through the node's event loop. The node sends a job as `(id, lane, location, job)` and cancels it with its id. The
-process responds with `(id, result or StoreError)`.
+in a child process (`store_process.py`), which starts with the first job and is stopped when idle. The node may rename
+or delete files while a job runs. So a job gets open file descriptors instead of paths. No record passes through the
+node's event loop. The node sends a job as `(id, lane, location, job)` and cancels it with its id. The process responds
+with `(id, result or StoreError)`.
 
 With simulated files and time, `local_store_client.py` runs the same jobs in this process.
 """

@@ -1,7 +1,7 @@
 """Reads and writes the bootstrap records: the first records of a metadata log, which are chosen at formatting.
 
-The first active controller of a cluster appends these records to the log. Until then, they are stored in a file with
-the format of a snapshot, whose offsets begin at 0 and whose epoch is 0:
+The first active controller of a cluster appends these records to the log. Until then, they are stored in a file that
+has the snapshot format. In that file, the offsets begin at 0 and the epoch is 0:
 
     SNAPSHOT_HEADER (a control batch) | metadata records | SNAPSHOT_FOOTER (a control batch)
 

@@ -10,8 +10,8 @@ from broker.metadata.registrations import BrokerRegistration
 def list_hosts(brokers: Iterable[BrokerRegistration], listener_name: str) -> dict[int, str]:
     """Returns each broker's host on the inter-broker listener, by broker id.
 
-    A dedicated controller may not know that listener's name. In that case, each value is a comma-separated list of the
-    hosts of all of the broker's listeners.
+    A dedicated controller may not know that listener's name. In that case, each value lists the hosts from all of the
+    broker's listeners, separated by commas.
     """
     return {
         broker.id: broker.listeners[listener_name].host

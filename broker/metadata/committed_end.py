@@ -8,7 +8,7 @@ The bound has two uses:
   (`raft/committed_records.py`).
 
 The file is overwritten in place, and synced when the log is closed. In a cluster, it is also synced in the background
-after each metadata change, so that a snapshot of the disk includes the new bound. A power failure is harmless. It
+after each metadata change. That way, a snapshot of the disk includes the new bound. A power failure is harmless. It
 leaves either an older bound, which is still true, or a wrong checksum, which counts as no bound. The file is in the
 log's folder, so it is removed together with the log.
 

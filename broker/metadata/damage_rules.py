@@ -9,8 +9,8 @@ the decision.
   used to end, and fetches all of it again.
 - Any other damage on the only voter: the node does not start.
 
-Damage never counts as an interrupted write if it lies below the stored bound of the committed offset
-(`committed_end.py`), or if the disk fails to read a sector.
+Two kinds of damage never count as an interrupted write. One is damage below the stored bound of the committed offset
+(`committed_end.py`). The other is a sector that the disk fails to read.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ If the intact records after a damaged spot span more time than this, a power fai
 
 
 class Damage(Enum):
-    """The kind of damage that follows the last intact record of the metadata log."""
+    """The kind of damage that is found after the metadata log's last intact record."""
 
     NONE = auto()
     UNWRITTEN = auto()

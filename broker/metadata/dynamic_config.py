@@ -50,8 +50,9 @@ class DynamicConfig:
         self._listeners: list[Listener] = []
         self._unknown: set[str] = set()
         self._unusable: dict[str, dict[str, str]] = {}
-        """The unusable settings that have already been reported, by topic name. The empty string is the key for
-        cluster-wide settings and for this broker's settings."""
+        """The unusable settings that have already been reported, by topic name. Cluster-wide settings and this broker's
+        settings are stored under the empty string.
+        """
         self._warned_min_isr: int | None = None
         self._report_pause()
 

@@ -15,8 +15,8 @@ from storage.damage.batch_chain import BatchChain
 from storage.files import Files, ReadableFiles
 
 EPOCH_GAP: Final = 10_000
-"""The amount that `barnabas keep-history` adds to the epochs of the metadata that it keeps: to the partitions' leader
-epochs, and to the Raft epoch.
+"""How much `barnabas keep-history` raises the epochs in the metadata that it keeps. It raises both the partitions'
+leader epochs and the Raft epoch.
 
 At its next start, each node checks that the new leader epochs are above the epochs in its partition logs. The gap must
 stay well below `LEAP_MAX`, because `fsck` treats a larger jump between epochs as damage.

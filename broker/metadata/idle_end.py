@@ -18,7 +18,7 @@ from protocol.records.control import ControlRecordType, decode_control_key
 
 
 def is_idle_end(batches: Iterable[RecordBatch], offset: int, end_offset: int) -> bool:
-    """Whether the records from `offset` to `end_offset` are all readable, and leave the metadata unchanged.
+    """Whether the records from `offset` to `end_offset` are all readable and change no metadata.
 
     Only NoOpRecords and Raft's leader changes leave the metadata unchanged. `batches` may begin before `offset`.
     """

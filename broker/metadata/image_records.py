@@ -1,5 +1,5 @@
-"""Converts a metadata image to records. The records are used to write a snapshot, and to build the first delta that a
-new metadata publisher gets.
+"""Converts a metadata image to records. The records have two uses: writing a snapshot, and building the first delta for
+a new metadata publisher.
 
 Records have the versions that belong to the image's own metadata.version. The record that sets metadata.version comes
 first, because a reader may need it to decode the others. `image_records` is a generator, because a snapshot of many

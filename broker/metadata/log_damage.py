@@ -4,8 +4,8 @@ This module reads the files, lets `damage_rules.py` decide what to do, and only 
 
 Damage can make a voter lose records that it had acknowledged. The leader may have committed these records because of
 that acknowledgement. If the voter then voted with its shortened log, it could help elect a leader that lacks committed
-records. So until the voter has fetched the records again, it does not stand for election, and it votes as if its log
-were as long as before. Apache Kafka truncates the log at the damage, and votes at once.
+records. So the voter follows two rules until it has fetched the records again. It does not stand for election, and it
+votes as if its log were as long as before. Apache Kafka truncates the log at the damage, and votes at once.
 """
 
 from __future__ import annotations
@@ -43,8 +43,7 @@ from storage.leftovers import base_offsets_of, segment_files
 logger = logging.getLogger(__name__)
 
 _UNWRITTEN: Final = bytes(24)
-"""A run of this many zero bytes is taken to be a disk block that was never written, because such blocks read as
-zeros."""
+"""Disk blocks that were never written read as zeros. So this many zero bytes in a row count as such a block."""
 
 
 def read_intact_snapshot(files: Files, directory: str, snapshot_id: OffsetAndEpoch) -> list[ControlRecord] | None:

@@ -33,8 +33,10 @@ RECENT_MS: Final = 86_400_000
 """How long a partition's data loss counts as recent. During this time, the node reports what it has corrected as a
 result, such as committed offsets that were moved back. Also, clients may still hold positions from before the loss."""
 LOG_DELAY_S: Final = 3.0
-"""How long the node collects its corrections after a data loss (such as committed offsets that were moved back), before
-it logs them together in one line."""
+"""After a data loss, the node collects its corrections for this long, and then logs them in one line.
+
+An example of a correction is a committed offset that was moved back.
+"""
 NAMED_MAX: Final = 3
 NAME_LENGTH_MAX: Final = 300
 
@@ -73,9 +75,9 @@ class Losses:
         """Returns the timestamp to store with an offset commit: `now_ms`, but always later than every known data loss.
 
         After a loss, coordinators rewind the consumer offsets that were committed before the loss. They recognize these
-        offsets by comparing the commit's timestamp with the time of the loss, which comes from the controller's clock.
-        If this node's clock is behind, a new commit with the plain `now_ms` would look older than the loss, and could
-        be rewound by mistake.
+        offsets by comparing the commit's timestamp with the time of the loss. That time comes from the controller's
+        clock. If this node's clock is behind, a new commit at `now_ms` would look older than the loss. The commit could
+        then be rewound by mistake.
         """
         return max(now_ms, self.latest_ms + 1)
 

@@ -14,8 +14,10 @@ from protocol.ids import Uuid
 
 
 class OutOfSyncReplicas:
-    """Counts the out-of-sync replicas of the partitions that this broker leads, plus its own replicas of leaderless
-    partitions.
+    """Counts out-of-sync replicas. The count includes:
+
+    - The replicas outside the ISR, in the partitions that this broker leads.
+    - This broker's own replicas of leaderless partitions.
     """
 
     def __init__(self, node_id: int) -> None:

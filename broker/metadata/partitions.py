@@ -151,7 +151,7 @@ class PartitionRegistration(msgspec.Struct, frozen=True, kw_only=True, gc=False)
 
 
 def is_valid_isr(replicas: Sequence[int], isr: Sequence[int]) -> bool:
-    """Whether every member of `isr` is one of the partition's `replicas`, and no member is listed twice."""
+    """Whether `isr` contains only members of the partition's `replicas`, and has no duplicates."""
     return len(set(isr)) == len(isr) and set(isr) <= set(replicas) and all(broker >= 0 for broker in isr)
 
 

@@ -41,13 +41,15 @@ class LoaderManifest(NamedTuple):
 
 LongWork: TypeAlias = Callable[[], Awaitable[None]]
 """Work that a metadata publisher returns to the loader, because it is too long for one iteration of the event loop. The
-type is a function rather than a coroutine object, so that no coroutine is left unawaited if the loader closes before
-the work starts."""
+type is a function rather than a coroutine object. A coroutine would never be awaited if the loader closed before the
+work started.
+"""
 
 
 CHANGES_AT_ONCE: Final = 500
-"""The number of metadata changes of one kind that a publisher applies per iteration of the event loop. A snapshot may
-bring a hundred thousand changes."""
+"""How many metadata changes of one kind a publisher applies per event loop iteration. A snapshot may bring a hundred
+thousand changes.
+"""
 
 
 def work_on_changes(steps: Generator[None, None, None], count: int, clock: Clock) -> LongWork | None:

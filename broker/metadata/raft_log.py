@@ -8,18 +8,18 @@
       00000000000000000000-0000000000.checkpoint     written by formatting: voters and kraft.version
       00000000000000000127-0000000003.checkpoint     a snapshot of all records below 127; .part while it is written
 
-Retention deletes the oldest snapshot, together with the segments before the next snapshot. It does so while the log and
-the snapshots together exceed `metadata.max.retention.bytes`, or while the oldest snapshot is older than
-`metadata.max.retention.ms`. The newest snapshot always stays.
+Retention deletes the oldest snapshot, together with the segments before the next snapshot. Retention repeats this while
+either limit is exceeded: `metadata.max.retention.bytes` for the log and the snapshots together, or
+`metadata.max.retention.ms` for the oldest snapshot's age. The newest snapshot always stays.
 
 Unlike Kafka, this log rolls its active segment at each new snapshot, so that all segments before a snapshot can be
 deleted whole. A snapshot that was fetched from the leader replaces the whole log.
 
 After a crash, recovery has to check the records that may not have been synced. A node syncs records before it writes a
-snapshot of them, so recovery can usually begin at the end offset of the newest snapshot. That is not safe for a
-snapshot that was fetched from the leader, because the crash may have left the old log in place. So recovery begins
-there only if a non-empty segment starts at or after that offset. Otherwise it reads the whole log. That also happens if
-nothing was appended since the snapshot, and for a log that Kafka wrote.
+snapshot of them. So recovery can usually begin at the newest snapshot's end offset. That is not safe if the snapshot
+was fetched from the leader, because the crash may have left the old log in place. So recovery begins there only if a
+non-empty segment starts at or after that offset. Otherwise it reads the whole log. That also happens if nothing was
+appended since the snapshot, and for a log that Kafka wrote.
 
 Startup removes unfinished snapshots, and snapshots from before the beginning of the log. Counterparts in Kafka:
 KafkaRaftLog, FileRawSnapshotWriter, FileRawSnapshotReader, MetadataLogConfig (KIP-630).

@@ -146,8 +146,8 @@ class TlsTransport(asyncio.BufferedProtocol):
         self._held_bytes = 0
         """The number of received bytes that have not been passed yet to the Kafka connection above this TLS layer."""
         self._encrypted_bytes = 0
-        """The part of `_held_bytes` that is still encrypted: in `_incoming`, or in an incomplete record inside
-        OpenSSL.
+        """The part of `_held_bytes` that is still encrypted. These bytes are either in `_incoming`, or inside OpenSSL
+        as an incomplete TLS record.
         """
         self._has_bytes = False
         self._has_begun = False

@@ -24,8 +24,10 @@ into a DescribeConfigs entry."""
 class ListenerReport(NamedTuple):
     listener: ClientListener | None = None
     is_certificate_invalid: bool = False
-    """Whether the listener's certificate does not cover the advertised host name, or is not signed by a trusted
-    issuer.
+    """Whether the listener's certificate has one of these faults:
+
+    - It does not cover the advertised host name.
+    - It is not signed by a trusted issuer.
     """
 
 

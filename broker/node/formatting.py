@@ -156,8 +156,8 @@ def _unformatted_directories(
 ) -> list[str]:
     """Returns the directories that have no meta.properties.
 
-    Raises FormatError if an already formatted directory belongs to another node or cluster, or if `ignore_formatted` is
-    not set and any directory is formatted.
+    Raises FormatError if a formatted directory belongs to another node or cluster. Without `ignore_formatted`, any
+    formatted directory raises that error.
     """
     formatted = [directory for directory in directories if files.exists(f"{directory}/{META_PROPERTIES}")]
     for directory in formatted:

@@ -4,8 +4,8 @@ reacts to the problems that the broker can detect by itself.
 The controller decides from the reports whether a broker is impaired and must give up its leaderships
 (`broker/controller/impairment.py`).
 
-A process that lacks CPU time also sees slow writes and failed probes, and must not blame its disk or its peers for
-them. So the reported duration of a fault includes only the time since the event loop last stalled.
+A process that lacks CPU time also sees slow writes and failed probes. It must not blame its disk or its peers for them.
+So the reported duration of a fault includes only the time since the event loop last stalled.
 """
 
 from __future__ import annotations

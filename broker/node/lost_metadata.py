@@ -5,7 +5,7 @@ created on them, it would know none of the topics, and mark them all as stray. A
 refuses to format the directories or to start, and prints instructions.
 
 A broker-only node may still start, because its controllers may know the topics. That is the case in the last step of a
-ZooKeeper migration. As soon as a broker from a ZooKeeper cluster has received the metadata, it checks that the
+ZooKeeper migration. A broker from a ZooKeeper cluster first receives the metadata. It then checks at once that the
 controllers do know its topics.
 """
 

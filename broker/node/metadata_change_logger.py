@@ -25,8 +25,10 @@ logger = logging.getLogger(__name__)
 state_change_logger = logging.getLogger(STATE_CHANGE_LOGGER)
 
 LINES_MAX: Final = 10
-"""The maximum number of simultaneous metadata changes of one kind that each get a log line. A larger number of changes
-is summarized in one line."""
+"""When several metadata changes of one kind happen at once, each gets its own log line, up to this many changes.
+
+A larger number of changes is summarized in one line.
+"""
 VALUE_MAX: Final = 200
 
 _KINDS: Final = {

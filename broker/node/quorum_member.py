@@ -1,5 +1,10 @@
-"""Creates and connects this node's components for the metadata quorum: Raft and its log, the loader that turns commits
-into images, and the controller if the node has that role. `broker_role.py` does the same for the broker.
+"""Creates and connects this node's components for the metadata quorum:
+
+- Raft and its log.
+- The loader, which turns commits into images.
+- The controller, if the node has that role.
+
+`broker_role.py` does the same for the broker.
 
 Counterpart: SharedServer, the inner half of ControllerServer.
 """

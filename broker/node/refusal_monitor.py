@@ -46,7 +46,7 @@ class RefusalMonitor:
     def add_login(self, connection: Connection) -> None:
         """Records a failed login.
 
-        The user name is left out if no such user exists, because it may be a password that was typed into the wrong
+        If no such user exists, the user name is left out. The name might be a password that was typed into the wrong
         field.
         """
         login = connection.login.authentication

@@ -12,8 +12,8 @@ prove that a log is complete:
 A missing or unreadable file proves nothing. A failed disk may have dropped cached writes. So when any disk fails, the
 broker removes the file, and does not write it again during this run.
 
-The file also has the broker epoch of the run that it describes, and the controller accepts the proof only if that is
-the epoch of the broker's last registration. For example, the power fails during run 1, and run 2 is killed before it
+The file also has the broker epoch of the run that it describes. The controller accepts the proof only if the broker's
+last registration has that same epoch. For example, the power fails during run 1, and run 2 is killed before it
 registers. Run 3 must then prove that run 1 lost nothing. A proof about run 2 would hide the power failure.
 
 A start can be killed at any point, so it updates the file at each of these steps:

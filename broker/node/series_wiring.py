@@ -1,5 +1,7 @@
-"""Sets up the recording of the console's time series: connects the recorder to the node's counters, and to a file on
-the node's disk."""
+"""Sets up the recording of the console's time series.
+
+It connects the recorder to the node's counters, and gives the recorder a file on the node's disk.
+"""
 
 from __future__ import annotations
 

@@ -9,12 +9,12 @@ log (`broker/environment/output.py`), so a blocked log pipe does not stop the br
 
 A node formats its own directories only if it is the only voter, or if `CLUSTER_ID` names the cluster. In all other
 cases the operator has to format them. If such nodes formatted themselves, two of them could each form a separate
-cluster. A node never starts a new cluster in directories that have topics but no metadata log
-(`broker/node/lost_metadata.py`), because all of their partitions would be marked as stray.
+cluster. Some directories have topics but no metadata log (`broker/node/lost_metadata.py`). A node never starts a new
+cluster in them, because all of their partitions would be marked as stray.
 
 Startup is fast because it imports little and compiles nothing: message classes and compression libraries load on first
 use. `tests/features/clients/test_start.py` lists the modules that a ready node must not have loaded.
 
-`serve --processes` is a supervisor. It starts one `serve` per node, with overrides from `config/processes.py`, and
-stops the controller last, because the others need it for a controlled shutdown.
+`serve --processes` is a supervisor. It starts one `serve` per node, with overrides from `config/processes.py`. It stops
+the controller last, because the other nodes need the controller for a controlled shutdown.
 """

@@ -86,11 +86,14 @@ class ClusterFile:
         self._state = node.cluster_file
         self._state.defers_auto_creation = True
         self._modified: dict[str, int | None] = {self._file: None}
-        """The modification times of the cluster file and of the schema files that it names, by path. They date from the
-        last attempt to apply or compare the file."""
+        """Modification times by path, for the cluster file and each schema file that it names. They date from the last
+        attempt to apply or compare the file.
+        """
         self._compared: object = None
-        """The cluster's topics, ACLs and other metadata that a cluster file can declare, as of the last time that the
-        file was applied or compared. If the current metadata differs from this, another comparison may be due."""
+        """The cluster's metadata when the cluster file was last applied or compared. It has only the parts that a
+        cluster file can declare, such as topics and ACLs. If the current metadata differs from this, another comparison
+        may be due.
+        """
         self._is_new = self._is_enabled and not _has_records(config, environment)
         """Whether the cluster is new and still waits for the cluster file to be applied.
 
@@ -101,8 +104,10 @@ class ClusterFile:
         self._publish(ApplyReport(problems=["the broker is starting"], is_temporary=True))
 
     async def prepare(self) -> None:
-        """Starts the child process that will apply the cluster file, so that the child can import its code while the
-        node is starting."""
+        """Starts the child process that will apply the cluster file.
+
+        The child is started early, so that it can import its code while the node is starting.
+        """
         if self._child is None:
             marks = {DELAYS_READINESS: "1"} if self._node.pending_startup else {}
             self._child = await start_child_process(self._environment.executor, COMMAND, defaults=marks)

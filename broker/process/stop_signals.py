@@ -1,8 +1,14 @@
 """Handles stop signals throughout the life of a process.
 
-One request to stop often arrives as several signals: timeout(1) signals the command and then its group, make forwards
-the terminal's signal, systemd signals every process of a service, and `--processes` signals its nodes again. So signals
-within a second of the first count as one request. A later signal makes the process exit without a clean shutdown.
+One request to stop often arrives as several signals:
+
+- timeout(1) signals the command, and then the command's process group.
+- make forwards the terminal's signal.
+- systemd signals every process of a service.
+- `--processes` signals its nodes again.
+
+So signals within a second of the first count as one request. A later signal makes the process exit without a clean
+shutdown.
 
 SIGHUP is a stop signal too, unless the process was started with SIGHUP ignored, as under nohup(1).
 """

@@ -66,7 +66,7 @@ class Patterns:
         return bool(self._names or self._prefixes)
 
     def others(self, names: Set[str]) -> Set[str]:
-        """Returns those of `names` that match none of the literal names and prefixes in this set."""
+        """Returns the `names` that match no literal name and no prefix in this set."""
         if self.matches_all:
             return frozenset()
         left, prefixes = names - self._names, self._prefixes
@@ -76,7 +76,7 @@ class Patterns:
 
 
 def patterns_of(acls: Iterable[Acl], operations: Iterable[int], permission: int) -> Patterns:
-    """Returns the resource patterns of the ACLs that have this permission type for any of the operations."""
+    """Selects the ACLs that have this permission type and one of the `operations`. Returns their resource patterns."""
     wanted, permission = frozenset(map(int, operations)), int(permission)  # plain ints compare faster
     chosen = [acl for acl in acls if acl.operation in wanted and acl.permission_type == permission]
     return Patterns(
@@ -101,7 +101,9 @@ class _ResourceAcls:
         self.literal: dict[str, Rules] = {}
         self.prefixed: dict[str, Rules] = {}
         self.lengths: Counter[int] = Counter()
-        """The number of prefixed patterns of each length, so that a lookup tries only the prefix lengths that exist."""
+        """Maps each prefix length to the number of prefixed patterns with that length. A lookup tries only these
+        lengths.
+        """
         self._longest_first: list[int] = []
         self.by_principal: dict[str, dict[Acl, None]] = {}
 
@@ -302,9 +304,9 @@ class AclStore:
         return allowed.matches_all and not patterns_of(acls, (operation, Operation.ALL), Permission.DENY)
 
     def allows_some(self, principal: str, host: str, operation: Operation, resource_type: int) -> bool:
-        """Whether ACLs allow the operation on at least one resource of the type, whether or not that resource exists.
+        """Whether ACLs allow the operation on at least one resource of this type. The resource need not exist.
 
-        Only the ACLs for this exact operation, or for the operation All, are considered.
+        An ACL is considered only if its operation is exactly this one, or All.
         """
         kind = self._kinds.get(resource_type)
         if kind is None:

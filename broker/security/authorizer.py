@@ -45,8 +45,8 @@ UNLOGGED_MAX: Final = 50_000
 """The maximum number of denials waiting to be logged."""
 
 ANY_NAME: Final = "hardcode"
-"""The placeholder resource name that Kafka uses when it checks whether an operation is allowed on at least one resource
-of a type.
+"""A placeholder resource name. Kafka uses it to check whether an operation is allowed on at least one resource of a
+type.
 """
 DenialListener = Callable[[Origin, Operation, ResourceType, str], None]
 
@@ -91,8 +91,8 @@ class Authorizer:
 
         `references` is the number of times that the request names the resource. It is used only in the log message.
 
-        With `log=False`, a denial is not logged. Use that for a resource that the client did not ask for by name, such
-        as a topic in a list of all topics.
+        With `log=False`, a denial is not logged. Use that if the client did not ask for the resource by name, as when
+        it lists all topics.
         """
         question = origin.principal, origin.client_host, operation, resource, name
         if question in self._granted and not audit_logger.isEnabledFor(logging.DEBUG):

@@ -50,8 +50,8 @@ _RESERVED: Final = {
     (ResourceType.GROUP, REGISTRY_GROUP_ID),
     *((ResourceType.TOPIC, each) for each in (*INTERNAL_TOPICS, REPLAYS_TOPIC)),
 }
-"""The cluster's internal topics and the schema registry's group. If a client is denied access to one of them, the
-denial is not reported as a problem, because such a report would advise the operator to grant the access.
+"""The cluster's internal topics and the schema registry's group. A client that is denied access to one of them is not
+reported as a problem. Such a report would advise the operator to grant the access.
 
 If the schema registry itself is denied access, the registry reports that.
 """

@@ -72,8 +72,8 @@ _OTHER_ID: Final = "Authentication failed: Client requested an authorization id 
 
 class PlainServer:
     refused_user: str | None = None
-    """The user name of a login that failed because of a wrong password. None if the login has not failed, or if the
-    user does not exist.
+    """The user name of a login that failed because of a wrong password. None if the login has not failed or the user
+    does not exist.
     """
 
     def __init__(self, passwords: Mapping[str, str]) -> None:

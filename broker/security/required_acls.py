@@ -11,8 +11,8 @@ A broker's own principal needs these operations:
 
 - `cluster-action`, for requests to other brokers.
 - `create`, for the internal topics.
-- `describe`, to look up offsets when the broker computes the lag of groups, or when one of its replicas is behind the
-  leader's log start.
+- `describe`, to look up offsets. The broker needs them to compute the lag of groups, and when one of its replicas is
+  behind the leader's log start.
 
 Counterpart: AuthHelper.authorizeClusterOperation, AclEntry.authorizationError.
 """

@@ -174,8 +174,8 @@ def check_inter_broker(old: TlsState, new: TlsState) -> None:
 
 
 def check_to_controllers(old: TlsState, new: TlsState) -> None:
-    """Raises CredentialsError if this node could no longer connect to the controllers after switching from the `old` to
-    the `new` key and trust stores.
+    """Checks a switch from the `old` to the `new` key and trust stores. Raises CredentialsError if this node could then
+    no longer connect to the controllers.
 
     Without this check, the problem would go unnoticed until the next controller election, because open connections keep
     working.

@@ -1,9 +1,10 @@
-"""A broker's time series in memory, with the names of their topics and groups, and the broker's start times.
+"""Holds a broker's time series in memory. Also holds their topic and group names, and the times at which the broker
+started.
 
-This module does no I/O. The values of each minute or quarter of an hour go into a ring buffer, in a slot that is
-computed from the time. Suppose that the clock jumps to a wrong time, and is corrected five minutes later. Only the
-slots for those five wrong minutes are overwritten, and the rest of the history survives. If a minute occurs twice
-because the clock was set back, its counts are added up.
+This module does no I/O. The values for each minute or quarter-hour go into a ring buffer. The time determines the slot.
+Suppose that the clock jumps to a wrong time, and is corrected five minutes later. Only the slots for those five wrong
+minutes are overwritten, and the rest of the history survives. If a minute occurs twice because the clock was set back,
+its counts are added up.
 """
 
 from __future__ import annotations
@@ -20,7 +21,8 @@ from protocol.extensions.series_call import GROUPS_MAX, POINTS_KEPT, TOPICS_MAX
 
 STARTS_MAX: Final = 200
 NAMES_PER_ROW: Final = 2
-"""Limits how many topic or group names are kept, as a multiple of how many topics or groups one sample can hold.
+"""Limits how many topic or group names are kept. The limit is this factor times the number of topics or groups that one
+sample can hold.
 
 Only the most active topics and groups are recorded individually, and that set changes over time. Old samples still
 refer to the earlier ones, so more names are needed than one sample has. Beyond this limit, the least recently used
@@ -102,8 +104,9 @@ class SeriesHistory:
         return period if period is not None and period.number == number else None
 
     def put(self, period: PeriodValues) -> PeriodValues:
-        """Stores the values of one period (a minute or a quarter of an hour) in the period's slot of the ring buffer.
-        Replaces the slot's old content, and returns the stored copy."""
+        """Stores one period's values in that period's ring buffer slot. A period is a minute or a quarter-hour.
+        Replaces the slot's old content, and returns the stored copy.
+        """
         if (before := self.find(period.resolution, period.number - 1)) is not None:
             topics, groups = period.topics.share_ids(before.topics), period.groups.share_ids(before.groups)
             brokers = before.brokers if before.brokers == period.brokers else period.brokers
@@ -118,8 +121,11 @@ class SeriesHistory:
         self.catalog = self.catalog.merge(later, last_minute)
 
     def add_sample(self, sample: PeriodValues) -> list[PeriodValues]:
-        """Adds a sample, which covers up to one minute, to the minute and to the quarter of an hour that contain it.
-        Returns these updated periods."""
+        """Adds a sample to the two periods that contain it: its minute and its quarter-hour. Returns the updated
+        periods.
+
+        A sample covers up to one minute.
+        """
         return [self._merge(replace(sample, resolution=each, number=sample.number // each)) for each in POINTS_KEPT]
 
     def prepend(self, earlier: SeriesHistory) -> None:

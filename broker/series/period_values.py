@@ -17,20 +17,21 @@ import msgspec
 from protocol.extensions.series_call import GROUPS_MAX, TOPICS_MAX, NodeValues
 
 Row: TypeAlias = Sequence[float]
-"""The values of one topic or group in one period: the fields of `TopicValues` for a topic, or of `LagSample` for a
-group.
+"""The values of one topic or group in one period.
+
+A topic's row has the fields of `TopicValues`. A group's row has the fields of `LagSample`.
 """
 ID_BYTES: Final = 8
 EMPTY_ROW: Final = (0, 0, 0, 0)
 OTHERS: Final = 0
-"""The id of the row that sums up all topics or groups that have no series of their own."""
+"""The id of the row that holds the total for all topics or groups without their own series."""
 
 
 def hash_name(name: str) -> int:
     """Returns the row id for a topic or group name.
 
-    The time series store ids instead of names, so that the size of the stored values does not depend on how long the
-    names are or how often they change.
+    The time series store ids instead of names. So long names, or names that change often, do not make the stored values
+    larger.
     """
     return int.from_bytes(blake2b(name.encode(errors="surrogatepass"), digest_size=ID_BYTES).digest())
 

@@ -22,7 +22,7 @@ class SeriesPersister:
     def __init__(
         self, history: SeriesHistory, file: SeriesFile, executor: Executor, has_room: Callable[[], bool]
     ) -> None:
-        """Prepares to load `history` from `file`, and to save its changes there.
+        """Creates a persister that loads `history` from `file` and saves later changes to the same file.
 
         `executor` must have exactly one thread. While `has_room` returns False, changes are not written. That leaves
         the remaining disk space for the partitions' records.
@@ -53,7 +53,7 @@ class SeriesPersister:
         """Adds a batch of entries from the series file to `earlier`, and then reads the next batch or finishes loading.
 
         The entries are decoded here, on the event loop. If the reading thread decoded them, they would be allocated in
-        that thread's malloc arena, where the event loop could not reuse the memory later.
+        that thread's malloc arena. The event loop could not reuse that memory later.
         """
         try:
             if (batch := future.result()) is not None:

@@ -36,9 +36,9 @@ class _RowFilter:
         self._withheld_until: dict[int, float] = {}
         """Maps a group's row id to the last minute whose data is hidden from the caller.
 
-        A group's lag includes every topic that the group reads. If the caller may not describe one of those topics, the
-        group's data is hidden up to the last minute in which the group read that topic. If the group still reads the
-        topic, the value is infinite.
+        A group's lag includes every topic that the group reads. The caller may lack the permission to describe one of
+        those topics. The group's data is then hidden up to the last minute in which the group read that topic. If the
+        group still reads the topic, the value is infinite.
         """
         self.partly_withheld: set[str] = set()
         self.names: list[str] = []

@@ -4,8 +4,8 @@ The console adds up the values of all brokers. That is correct for the counters,
 
 A partition's size is reported by its leader too, but brokers do not sample at exactly the same moment. Suppose that
 broker 1 samples, a partition's leadership moves to broker 2, and then broker 2 samples. The partition's size would be
-counted twice, or not at all after a move in the other direction. So a broker reports a topic's size as unknown if it
-has gained or lost the leadership of one of the topic's partitions since its previous sample.
+counted twice, or not at all after a move in the other direction. So a broker checks whether it has gained or lost a
+partition's leadership since its previous sample. If it has, it reports the size of that partition's topic as unknown.
 """
 
 from __future__ import annotations

@@ -36,7 +36,9 @@ class RowSelector:
         self._rules = rules
         self._scores: dict[str, float] = {}
         self._ids: dict[str, int] = {}
-        """The row id of each topic or group that got its own time series in the last call of `select`, by name."""
+        """Maps topic or group names to row ids. It has the names that got their own time series in the last `select`
+        call.
+        """
 
     def select(self, candidates: Mapping[str, Candidate]) -> Generator[None, None, tuple[Table, Names]]:
         scores = {}

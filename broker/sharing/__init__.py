@@ -1,4 +1,4 @@
-"""The partition leader's side of share groups (KIP-932): which records are delivered, and to which member.
+"""The partition leader's side of share groups (KIP-932). It decides which records are delivered to which member.
 
 Read `runs.py` first, then `share_partition.py`.
 

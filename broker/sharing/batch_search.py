@@ -64,8 +64,9 @@ class FoundBatches(NamedTuple):
     file: File | RemoteRecords | None
     batches: list[LogBatch]
     gaps: list[range]
-    """The offsets among the batches that have no record to deliver: compacted offsets, transaction markers, and with
-    read_committed, aborted records.
+    """The offsets within the found batches that have no record to deliver.
+
+    These are compacted offsets and transaction markers. With read_committed, they also include aborted records.
     """
 
 

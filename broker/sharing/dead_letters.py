@@ -194,8 +194,11 @@ def _build_batch(
     """Packs as many dead letters as fit into one batch. Returns the batch's builder, and the number of packed dead
     letters that lack the original value.
 
-    In `letters`, each dead letter is paired with the original record, with a string that says why the original is
-    missing, or with None if the group does not copy records.
+    In `letters`, each dead letter is paired with one of these:
+
+    - The original record.
+    - A string that says why the original is missing.
+    - None, if the group does not copy records.
     """
     builder, missing_count, size_max = RecordsBuilder(), 0, destination.max_message_bytes
     for letter, original in letters:

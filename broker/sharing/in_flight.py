@@ -250,9 +250,7 @@ def _ranges(batch: AcknowledgementBatch, start_offset: int) -> Iterator[_Range]:
 
 
 def are_well_formed(batches: Iterable[AcknowledgementBatch], *, may_renew: bool) -> bool:
-    """Whether the acknowledgement batches are in offset order, and each of their offsets has a known acknowledgement
-    type.
-    """
+    """Whether both hold: the batches are in offset order, and each offset has a known acknowledgement type."""
     previous, highest = -1, RENEW if may_renew else REJECT
     for batch in batches:
         kinds = batch.acknowledge_types

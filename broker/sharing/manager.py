@@ -1,8 +1,12 @@
 """The share partitions and share sessions of a broker, by group.
 
-A share partition is loaded by the first fetch that names it. It is closed when this broker stops leading the partition,
-when the topic is deleted, or when the group's last session on this broker ends. Counterpart: SharePartitionManager,
-SharePartitionCache.
+A share partition is loaded by the first fetch that names it. It is closed when one of these happens:
+
+- This broker stops leading the partition.
+- The topic is deleted.
+- The group's last session on this broker ends.
+
+Counterpart: SharePartitionManager, SharePartitionCache.
 """
 
 from __future__ import annotations

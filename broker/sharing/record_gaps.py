@@ -22,10 +22,10 @@ Read: TypeAlias = Callable[[int, int], Buffer | None]
 
 
 class GapFinder:
-    """Finds the offsets in batches that have no record. Only one thread at a time may use it.
+    """Searches batches for offsets that have no record. Only one thread at a time may use it.
 
     It caches the results of its last search. A share group member with a strict record limit may need many fetches to
-    consume one batch, and each fetch would otherwise search that batch again.
+    consume one batch. Without the cache, each fetch would search that batch again.
     """
 
     def __init__(self, max_decompressed_bytes: int) -> None:

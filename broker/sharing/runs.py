@@ -1,4 +1,4 @@
-"""The records in flight of one share partition, as runs of offsets that are in the same state.
+"""Tracks one share partition's in-flight records as runs. A run is a range of offsets that all have the same state.
 
 The runs cover `start_offset` to `end_offset` without a hole. All records below `start_offset` are finished, and none
 from `end_offset` on was ever delivered. A run is split only when some of its records change their state and others do
@@ -63,8 +63,8 @@ class Run(msgspec.Struct, gc=False, eq=False):
     """When these records may be delivered, if a backoff or a delivery delay has postponed them. Otherwise None."""
     is_rejected: bool = False
     is_empty: bool = False
-    """Whether these offsets have no records, and so were archived without a delivery. A member may still acknowledge
-    them, as a gap.
+    """Whether these offsets have no records. Such offsets are archived without a delivery. A member may still
+    acknowledge them, as a gap.
     """
     is_changing: bool = False
     """Whether a state change of these records is being written to the share coordinator. Until that is done, this range
@@ -77,8 +77,10 @@ class Run(msgspec.Struct, gc=False, eq=False):
 
     @property
     def is_free(self) -> bool:
-        """Whether these records are in the state AVAILABLE, and no change of their state is being written to the share
-        coordinator.
+        """Whether both hold:
+
+        - These records are in the state AVAILABLE.
+        - No state change for them is being written to the share coordinator.
         """
         return self.state is AVAILABLE and not self.is_changing
 
@@ -202,8 +204,8 @@ class Runs:
     def merge_finished(self, run: Run) -> None:
         """Merges an acknowledged or archived run (offset range) with its neighbours in the same state.
 
-        Finished runs are kept until the start offset passes them, and one postponed record can hold the start offset
-        back for a long time. Merging keeps their memory small meanwhile.
+        Finished runs are kept until the start offset passes them. One postponed record can hold the start offset back
+        for a long time. Merging keeps their memory small meanwhile.
         """
         items, index = self.items, bisect_left(self.items, run.first_offset, key=_FIRST)
         if index == len(items) or items[index] is not run:

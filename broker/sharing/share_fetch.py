@@ -1,7 +1,7 @@
 """Serves one ShareFetch request: acquires records from its partitions in order, or waits until some are available.
 
 The fetch completes when it has acquired records, when it times out, or when no partition is left to wait for. It
-acquires nothing until the partitions together have `min_bytes`, so that record locks do not run out while the fetch is
+acquires nothing until the partitions together have `min_bytes`. Otherwise, record locks could expire while the fetch is
 still waiting. Counterpart: DelayedShareFetch.
 """
 

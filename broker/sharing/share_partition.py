@@ -1,9 +1,9 @@
 """A share partition: one partition as one share group consumes it. This module does the I/O for its records in flight.
 
 It loads the records' delivery state from the share coordinator, finds records in the log, and writes state changes
-back. One timer serves all locks and postponed records. Waiting fetches are served in the order of their arrival, and
-only while there are records, so an append does not wake a hundred idle members. A share partition is closed when this
-broker stops leading the partition, and then does nothing more. Counterpart: SharePartition.
+back. One timer serves all locks and postponed records. Waiting fetches are served in order of arrival, and only until
+the records run out. So an append does not wake a hundred idle members. A share partition is closed when this broker
+stops leading the partition, and then does nothing more. Counterpart: SharePartition.
 
 A new group's start offset comes from `share.auto.offset.reset`. The leader stores that offset at the share coordinator
 as soon as one of these happens:
@@ -60,8 +60,8 @@ logger = logging.getLogger(__name__)
 REMOTE_READ_BYTES: Final = 1 << 20
 """The most bytes that a share fetch reads from remote storage.
 
-The request's own size limit is usually 50 MB. But a member acquires only a few hundred records per fetch, so most of a
-read of that size would be wasted.
+The request's own size limit is usually 50 MB. But a member acquires only a few hundred records per fetch, so most of
+such a large read would be wasted.
 """
 SEARCHES_AT_ONCE: Final = 4
 """How many consecutive log searches may find nothing to deliver before the fetch yields to the event loop. A search
@@ -264,8 +264,11 @@ class SharePartition:
     def is_busy(self) -> bool:
         """Whether the share partition has unfinished work, and so should stay open.
 
-        That is the case while a call to the share coordinator or a write of dead letters is pending, and while a record
-        waits in a redelivery backoff.
+        Unfinished work is any of these:
+
+        - A pending call to the share coordinator.
+        - A pending write of dead letters.
+        - A record that waits in a redelivery backoff.
         """
         postponed = () if self._records is None else self._records.runs.postponed
         return self._jobs > 0 or any(run.delivery_count for run in postponed)
@@ -273,8 +276,8 @@ class SharePartition:
     def confirm_leadership(self) -> bool:
         """Whether this broker has been the partition's leader ever since the share partition was loaded.
 
-        A leader can keep its role while the leader epoch rises by one. If the epoch has risen by two or more since the
-        previous call, another broker may have led in between, and the result is False.
+        A leader can keep its role while the leader epoch rises by one. But if the epoch has risen by two or more since
+        the previous call, another broker may have led in between. The result is then False.
         """
         state = self.replica.state
         if state.is_leader and state.leader_epoch == self._seen_epoch + 1:

@@ -42,8 +42,8 @@ class SharingService:
         return 0 if self._manager is None else len(self._manager.partitions())
 
     def views(self, group_id: str | None = None) -> Iterator[PartitionView]:
-        """Yields a snapshot of each loaded share partition of the group, or of all groups if `group_id` is None. The
-        caller may yield to the event loop between items.
+        """Yields a snapshot of each loaded share partition in the group. If `group_id` is None, all groups are
+        included. The caller may yield to the event loop between items.
         """
         partitions = [] if self._manager is None else self._manager.partitions(group_id)
         return (view for each in partitions if (view := each.view()) is not None)

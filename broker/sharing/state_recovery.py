@@ -1,6 +1,6 @@
-"""Reads the stored state of a share partition, and repairs that state if it covers records that the log has lost.
+"""Reads a share partition's stored state. Repairs the state if it refers to records that the log has lost.
 
-The state and the records are in different logs. Suppose a group has processed the offsets up to 100, and then a power
+The state and the records are in different logs. Suppose that a group has processed the offsets up to 100. Then a power
 failure or an unclean election truncates the partition to offset 90. The state survives. New records get the offsets
 from 90 on, which the state marks as already processed. Apache Kafka would never deliver these records.
 
@@ -8,8 +8,8 @@ Once the log has grown past 100 again, its end offset no longer reveals the loss
 includes the epoch of the last leader that used it, say 5. The log shows that the records from offset 90 on were written
 in epoch 6. The leader of epoch 5 cannot have delivered them, so the state must refer to lost records.
 
-This test can give a false alarm, because the state's epoch can also be outdated for harmless reasons, such as an offset
-reset (see `find_truncation`). In case of doubt, the state is repaired only if the controller's list of data losses may
+This test can give a false alarm. The state's epoch can also be outdated for harmless reasons, such as an offset reset
+(see `find_truncation`). In case of doubt, the state is repaired only if the controller's list of data losses may
 include this one.
 
 The repair happens only when a member fetches from the partition. Until then, the reported lag is too low.

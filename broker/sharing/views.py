@@ -1,4 +1,4 @@
-"""The data that a partition leader reports about its share partitions, for metrics and for `barnabas explain group`."""
+"""The data that a partition leader reports about its share partitions. Metrics and `barnabas explain group` use it."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
 """Parses the metrics that clients push: OpenTelemetry's MetricsData, in Protocol Buffers.
 
 Only the fields that Kafka clients send are read: names, sums and gauges, with their attributes. Other fields are
-skipped. The nesting depth and the number of points are bounded, so malformed input costs no more than valid input. This
-module is used instead of the library opentelemetry-proto, which would use more memory than the rest of the package.
+skipped. The nesting depth and the number of points are bounded, so malformed input costs no more than valid input. The
+library opentelemetry-proto is not used, because it would take more memory than the rest of this package.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ Attributes: TypeAlias = "dict[str, str]"
 class Point(NamedTuple):
     name: str
     attributes: Attributes
-    """The OpenTelemetry attributes (labels) of this data point, together with those of the client that sent it."""
+    """This data point's OpenTelemetry attributes (labels), together with the sending client's attributes."""
     value: float
     is_counter: bool = False
     """Whether the metric is a monotonic sum, which only increases."""

@@ -18,7 +18,7 @@ stop. So `ops/helm/barnabas/files/pre_stop.py` takes three steps:
 If two nodes do this at the same time, at least one of them sees the other's intent. An intent has no other effect.
 
 To run the check, the node's own principal needs the Describe permission on the cluster. A dedicated controller has no
-credentials for brokers, so it can answer for a broker only if the brokers have a PLAINTEXT listener.
+credentials for brokers. So it can answer for a broker only if the brokers have a PLAINTEXT listener.
 """
 
 from __future__ import annotations

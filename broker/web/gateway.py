@@ -55,8 +55,8 @@ BIND_TRIES: Final = 20
 BIND_PAUSE_S: Final = 0.1
 """The pause between attempts to bind a port of the console, schema registry or REST proxy.
 
-The first attempt may fail if the node was killed and restarted at once, because the old node's gateway process keeps
-the ports open for a moment.
+The first attempt may fail if the node was killed and restarted at once. The old node's gateway process then keeps the
+ports open for a moment.
 """
 RESTART_PAUSE_S: Final = 1.0
 RESTART_PAUSE_MAX_S: Final = 30.0

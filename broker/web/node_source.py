@@ -121,7 +121,7 @@ class NodeSource:
     async def _ask(self, node: int, endpoint: Endpoint) -> list[Directory] | None:
         """Fetches a broker's health report and returns its log directories, or None if it does not respond.
 
-        The list of replicas in each directory can be long, so that list is requested only if a directory is full or has
+        The list of replicas in each directory can be long. So that list is requested only if a directory is full or has
         failed.
         """
         environment, security = self._environment, self._node.security.to_brokers

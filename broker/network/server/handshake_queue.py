@@ -78,7 +78,8 @@ class HandshakeQueue:
 
     def step(self, step: Step, queue_key: Hashable = None, *, has_begun: bool = False) -> None:
         """Queues `step`, a function that runs the next step of a TLS handshake. `has_begun` means that this node has
-        already sent its first message of that handshake, which gives this step priority."""
+        already sent its first message in that handshake. Such a step gets priority.
+        """
         if has_begun:
             self._begun_steps.append(step)
         else:
@@ -91,8 +92,8 @@ class HandshakeQueue:
         """Removes the queued handshake of a closed connection.
 
         Under overload, the queue serves its newest clients first, and its oldest client only now and then. If closed
-        connections stayed in the queue, they would pile up among the oldest entries, and take those rare chances away
-        from live clients.
+        connections stayed in the queue, they would pile up among the oldest entries. They would then use up the rare
+        chances that long-waiting clients get.
         """
         if (queue := self._queues.get(queue_key)) is not None:
             queue.queued_s.pop(step, None)

@@ -4,9 +4,9 @@ If incomplete requests fill the memory and all reading stops, none of them can e
 the *turn*: the node reads its request beyond the memory limit. The sender keeps the turn until that request's memory is
 released.
 
-A slow sender with the turn would keep everyone waiting, so the node takes the turn away. It does so at once if a fast
-sender is waiting, and after `TURN_S` if another slow sender is waiting. The interrupted sender loses little time,
-because the kernel keeps buffering its data. A sender counts as fast until it is measured to be slow.
+A slow sender with the turn would keep everyone waiting, so the node takes the turn away. If a fast sender is waiting,
+that happens at once. If another slow sender is waiting, it happens after `TURN_S`. The interrupted sender loses little
+time, because the kernel keeps buffering its data. A sender counts as fast until it is measured to be slow.
 
 The bytes of an interrupted sender stay in memory, so several senders can be beyond the limit at once. These rules bound
 the excess:
@@ -14,8 +14,8 @@ the excess:
 - All senders together may exceed the limit by the maximum request size.
 - Slow senders together may use half of that allowance, in the order in which they began to wait. The first slow sender
   may always finish its request.
-- If the sender with the turn needs more than is left of the allowance, the node closes the connections of interrupted
-  senders, newest first.
+- The sender with the turn may need more than is left of the allowance. The node then closes the connections of
+  interrupted senders, newest first.
 """
 
 from __future__ import annotations
@@ -29,11 +29,10 @@ from broker.network.server.limits import FAST_BYTES_PER_S, SenderPace
 
 TURN_S: Final = 0.05
 SLOW_TURN_INTERVAL_S: Final = 5 * TURN_S
-"""The interval at which a client that is slowly sending a large request gets priority, so that fast senders cannot
-starve it.
+"""How often a slow sender of a large request gets priority, so that fast senders cannot starve it.
 
-While request memory is full, only one sender at a time may read on, and a fast sender normally interrupts a slow one.
-Once per interval, a slow sender is not interrupted.
+While request memory is full, the node reads only one large request at a time. A fast sender normally interrupts a slow
+one. Once per interval, a slow sender is not interrupted.
 """
 _LAST_READ_S: Final = 0.002
 
@@ -48,7 +47,7 @@ class LargeRequestReader(Protocol):
 
     @property
     def missing_bytes(self) -> int:
-        """The number of bytes of the connection's large request that have not arrived yet."""
+        """How many bytes of the connection's large request have not arrived yet."""
         ...
 
     @property
@@ -149,8 +148,8 @@ class OverflowQueue:
     def on_released(self, reader: LargeRequestReader) -> None:
         """Records that the memory of the reader's complete requests has been freed.
 
-        If this reader has the permission to read beyond the memory limit, and its large request is complete, the
-        permission passes to the next waiting reader.
+        Only one reader at a time may read beyond the memory limit. If that is this reader and its large request is
+        complete, the permission passes to the next waiting reader.
         """
         if self._turn is not None and self._turn.reader is reader and self._turn.is_received:
             self._turn = None

@@ -183,7 +183,7 @@ class ConnectionQuota(Generic[G]):
 
 
 class RateLimiter:
-    """A rate limiter that allows a burst of one second's worth of events, and then spaces further events evenly."""
+    """A rate limiter. It allows a burst of one second's worth of events, and then spaces further events evenly."""
 
     def __init__(self) -> None:
         self._next_s = 0.0

@@ -1,8 +1,14 @@
 """The receiving half of a connection. It counts the connection's input against the node's memory limit for requests,
 and pauses reading from the socket when necessary.
 
-The input that counts is: a frame that is still arriving, complete requests that have not started, requests that
-handlers still hold, and bytes inside the TLS layer. `request_memory.py` has the rules.
+The input includes:
+
+- A frame that is still arriving.
+- Complete requests that have not started.
+- Requests that handlers still hold.
+- Bytes inside the TLS layer.
+
+`request_memory.py` has the rules.
 """
 
 from __future__ import annotations
@@ -96,8 +102,8 @@ class Reader:
     def buffer(self) -> memoryview:
         """Returns the buffer for the next read from the socket.
 
-        While request memory is full the buffer is small, because the bytes that are read may have to stay in memory for
-        a while.
+        The buffer is small while request memory is full. In that state, any bytes that are read may have to stay in
+        memory for a while.
         """
         receiver, pool = self._receiver, self.pool
         if pool.is_exhausted:
@@ -201,7 +207,7 @@ class Reader:
 
     @property
     def arrived_bytes(self) -> int:
-        """The number of bytes of the incomplete request that have arrived.
+        """How many bytes of the incomplete request have arrived.
 
         Bytes of an incomplete TLS record count too, because a slow sender may need seconds for a single record.
         """

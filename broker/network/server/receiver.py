@@ -34,7 +34,7 @@ _HTTP_RESPONSE = b"HTTP"
 
 
 def _other_protocol(size: int) -> str | None:
-    """Detects a peer that speaks TLS or HTTP instead of the Kafka protocol, which means that one side has the wrong
+    """Detects a peer that speaks TLS or HTTP instead of the Kafka protocol. This happens when one side uses the wrong
     port.
 
     `size` is the peer's first four bytes, read as a frame size. Returns an error message, or None if these bytes look
@@ -86,7 +86,7 @@ class Receiver:
 
     @property
     def partial_bytes(self) -> int:
-        """The number of bytes of the incomplete frame that have arrived."""
+        """How many bytes of the incomplete frame have arrived."""
         return self._filled if self._frame is not None else len(self._rest)
 
     @property

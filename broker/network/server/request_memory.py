@@ -7,9 +7,9 @@ nobody. While the memory is full:
   and a request of any allowed size gets through.
 - A small request waits only for the earlier requests of its own connection.
 
-As long as half of the memory is free, a request may get a buffer that is larger than the bytes that have arrived. That
-saves copies. The unused part of the buffer counts against the limit too, but is freed before any connection has to wait
-for memory.
+While at least half of the memory is free, a request's buffer may have room for bytes that have not arrived yet. That
+saves copies. The unused part of the buffer counts against the limit too. But it is freed before any connection has to
+wait for memory.
 
 Counterpart: MemoryPool. Kafka's pool has no limit by default. If it has a limit and is full, small requests wait too.
 """
@@ -76,7 +76,7 @@ class RequestMemory:
         self.overflow = overflow
         self.waiting = overflow.waiting
         self.with_spare_bytes: dict[MemoryUser, None] = {}
-        """The readers whose receive buffers may have unused space, which can be freed when memory is short."""
+        """The readers whose receive buffers may have unused space. That space can be freed when memory is short."""
 
     def change(self, bytes_more: int) -> None:
         self.used_bytes += bytes_more

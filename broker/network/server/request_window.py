@@ -1,9 +1,9 @@
 """Limits the bytes of one connection's unanswered requests.
 
-Without a limit, a producer that is faster than the disk could queue 100 MB, and all other writes would wait behind that
-data. But a small fixed limit would slow the producer down on a fast disk, where one sync can cover many requests. So
-the limit grows while responses are quick, and shrinks when they are slow, like TCP's congestion window. Kafka needs no
-such limit, because it reads one request at a time.
+Without a limit, a producer that is faster than the disk could queue 100 MB. All other writes would then wait behind
+that data. But a small fixed limit would slow the producer down on a fast disk, where one sync can cover many requests.
+So the limit grows while responses are quick, and shrinks when they are slow, like TCP's congestion window. Kafka needs
+no such limit, because it reads one request at a time.
 """
 
 from __future__ import annotations

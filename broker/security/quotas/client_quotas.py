@@ -1,8 +1,8 @@
 """Client quotas: each client's recent usage and its throttle time (KIP-13, KIP-124, KIP-599).
 
 There are four types of quota: produced bytes, fetched bytes, request time and controller mutations. As long as no limit
-of a type is configured, no usage of that type is tracked. Once there is a limit, the usage of all clients is tracked,
-even of clients without a limit, so that the metrics show it.
+of a type is configured, no usage of that type is tracked. Once there is a limit, the usage of all clients is tracked.
+That includes clients without a limit, so that the metrics show their usage too.
 
 An untrusted client could invent any number of client ids. So only a limited number of clients is tracked, and the least
 recently active client is evicted first.
@@ -52,15 +52,22 @@ that the entity does not specify that part.
 
 
 class Limits:
-    """The configured limits of one type of quota, such as `producer_byte_rate`. A client gets the most specific limit
-    that matches, in Kafka's order of precedence.
+    """The configured limits of one type of quota, such as `producer_byte_rate`.
 
-        user and client id > user and any client id > user > any user and client id > any user and any client id
-        > any user > client id > any client id
+    A limit is set for a user, a client id, or both. Each can be a specific name, or the default entity, which matches
+    any name. A client gets the first limit that matches, in Kafka's order of precedence:
 
-    "Any" stands for the default entity. A quota with a client id, including the default client id, applies to each
-    client id separately. A quota with only a user is shared by all clients of that user. Counterpart:
-    ClientQuotaManager.DefaultQuotaCallback.
+    - its user, with its client id
+    - its user, with the default client id
+    - its user alone
+    - the default user, with its client id
+    - the default user, with the default client id
+    - the default user alone
+    - its client id alone
+    - the default client id alone
+
+    A quota with a client id, including the default client id, applies to each client id separately. A quota with only a
+    user is shared by all clients of that user. Counterpart: ClientQuotaManager.DefaultQuotaCallback.
     """
 
     def __init__(self, key: str) -> None:
@@ -99,8 +106,9 @@ class Limits:
         return bool(self._limits)
 
     def of(self, user: str, client_id: str) -> tuple[QuotaKey, float | None]:
-        """Returns the key under which a client's usage is counted, and the limit that applies to the client, or None if
-        it has no limit.
+        """Returns a client's (usage key, limit).
+
+        The client's usage is counted under that key. The limit is None if no limit applies to the client.
         """
         limits = self._limits
         for name in (user, None):
@@ -196,8 +204,9 @@ class Quota:
             self.usage(user, client_id, now_ms).rate.record(value, now_ms)
 
     def most_at_once(self, user: str, client_id: str) -> float:
-        """Returns the largest amount of this quota, such as a number of bytes, that an idle client can use at once
-        without being throttled.
+        """Returns how much of this quota an idle client can use at once without being throttled.
+
+        The result is in the quota's unit, such as bytes.
         """
         if not self.is_active:
             return math.inf

@@ -1,4 +1,4 @@
-"""Metrics for problems that `barnabas doctor` reports, and for which Apache Kafka has no metric."""
+"""Metrics for problems that `barnabas doctor` reports. Apache Kafka has no metrics for these problems."""
 
 from __future__ import annotations
 

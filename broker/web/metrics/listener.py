@@ -1,9 +1,9 @@
 """The routes of `metrics.port`, which are served as soon as the node has opened its log directories.
 
 `/metrics` imports its dependencies on the first scrape, off the event loop. `/healthz` reports that the process and its
-event loop are alive, `/readyz` whether the node serves clients, and `/diagnosis` has facts for the diagnostic commands.
-`broker/web/can_stop.py` has the routes that tell whether the node can be restarted safely. Counterpart: the JMX
-exporter's agent; the health routes follow Kubernetes conventions.
+event loop are alive. `/readyz` reports whether the node serves clients. `/diagnosis` has facts for the diagnostic
+commands. `broker/web/can_stop.py` has the routes that tell whether the node can be restarted safely. Counterpart: the
+JMX exporter's agent; the health routes follow Kubernetes conventions.
 """
 
 from __future__ import annotations

@@ -178,7 +178,7 @@ def _moves(registration: PartitionRegistration | None) -> bool:
 async def cluster_samples(samples: Samples, slices: Slices, image: MetadataImage, *, is_broker: bool) -> None:
     """Adds the cluster-wide metrics, such as the numbers of brokers and of offline partitions.
 
-    With `is_broker`, it also adds the metrics for each topic and partition that kafka_exporter would report.
+    With `is_broker`, it also adds kafka_exporter's per-topic and per-partition metrics.
     """
     brokers = image.cluster.brokers.values()
     fenced = sum(broker.fenced for broker in brokers)

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from broker.node.node import Node
 
 NETWORK_PROCESSOR: Final = "0"
-"""The value of the metric label that identifies one of Kafka's network threads.
+"""Kafka's metrics have a label that identifies a network thread. This is that label's value.
 
 Barnabas has only one such thread, the event loop.
 """

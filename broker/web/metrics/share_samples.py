@@ -1,6 +1,6 @@
 """Metrics of share groups: in-flight records and lag.
 
-A broker reports the in-flight records of the partitions that it leads, and the lag of the share partitions that it
+A broker reports in-flight records for the partitions that it leads. It reports lag for the share partitions that it
 coordinates.
 
 The lag comes from the coordinator, because a partition leader forgets a group once the group's last member has left.

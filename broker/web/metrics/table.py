@@ -1,13 +1,18 @@
 """The table of all metrics, under the names that dashboards use.
 
-Each metric takes two lines: `name | type | labels | Kafka's own name, or its origin`, and below it, indented, the help
-text, which must make sense by itself. The label `topic?` is optional: the series with the total over all topics omits
-it. A test compares this table with the page of a running node.
+Each metric takes two lines. The first is `name | type | labels | Kafka's own name, or its origin`. The second is the
+indented help text, which must make sense by itself. The label `topic?` is optional: the series with the total over all
+topics omits it. A test compares this table with the page of a running node.
 
-Kafka's own metrics are named as the JMX exporter's usual rules name the MBeans: `kafka.GROUP:type=TYPE,name=NAME`
-becomes `kafka_group_type_name`; a name ending in PerSec becomes a counter ending in `_total`; a Percent becomes
-`_percent`; a histogram becomes a gauge with a label `quantile`, and a count. The lag and offset metrics are named as in
-kafka_exporter. Where versions of Kafka or of the rules differ, the table lists only one of the names.
+Kafka's own metrics get the names that the JMX exporter's usual rules give to the MBeans:
+
+- `kafka.GROUP:type=TYPE,name=NAME` becomes `kafka_group_type_name`.
+- A name ending in PerSec becomes a counter ending in `_total`.
+- Percent becomes `_percent`.
+- A histogram becomes a count, and a gauge with the label `quantile`.
+
+The lag and offset metrics are named as in kafka_exporter. If a name differs between Kafka versions or rule versions,
+the table lists only one of the names.
 """
 
 from __future__ import annotations
