@@ -1,10 +1,14 @@
 """The table of APIs: the node serves an API if and only if it is listed here.
 
-Each row gives the handler module (`broker.api.handlers.<name>`, imported on the first request), the listeners that
-serve the API, and the ACLs required on each listener. Rows may share a module: for requests that the active controller
-handles, brokers use `forwarded` and controllers use `controller_request`. Version ranges come from `protocol.apis`, up
-to the highest stable version. The ApiVersions response is derived from this table, so it advertises only supported
-versions.
+Each row gives:
+
+- the handler module (`broker.api.handlers.<name>`, imported on the first request);
+- the listeners that serve the API;
+- the ACLs required on each listener.
+
+Rows may share a module: for requests that the active controller handles, brokers use `forwarded` and controllers use
+`controller_request`. Version ranges come from `protocol.apis`, up to the highest stable version. The ApiVersions
+response is derived from this table, so it advertises only supported versions.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Sends the backup's internal calls (messages.py) to other brokers, or to this broker itself."""
+"""Sends the backup's internal calls (messages.py) to any broker, including this one."""
 
 from __future__ import annotations
 

@@ -2,10 +2,14 @@
 
 The jobs run in the node's I/O process.
 
-The cost of one check, in requests to the store: up to 123 reads for points and metadata, about 64 reads of data, and
-one listing for every 1,000 points and every 1,000 data objects. With tiered topics, a check also reads the backup of
-`__remote_log_metadata`, makes about 100 reads of remote segments, and needs one listing for every 1,000 objects in the
-tiered store.
+One check makes these requests to the store:
+
+- up to 123 reads for points and metadata;
+- about 64 reads of data;
+- one listing for every 1,000 points, and one for every 1,000 data objects.
+
+With tiered topics, a check also reads the backup of `__remote_log_metadata`, and makes about 100 reads of remote
+segments. It needs one more listing for every 1,000 objects in the tiered store.
 
 For example, one busy node with 17,000 points and as many objects runs 4,320 checks in 30 days. They make at most 0.8
 million reads and 160,000 listings.
@@ -45,8 +49,8 @@ from storage.remote.segment_metadata import RemoteSegment, decode_event
 
 READ_OBJECTS: Final = 64
 READ_SEGMENTS: Final = 16
-"""The maximum number of remote segments that one check of the backup reads data from. For all other remote segments,
-the check only confirms that they exist.
+"""One check of the backup reads data from at most this many remote segments. For all other remote segments, the check
+only confirms that they exist.
 """
 LOG_BYTES_PER_INDEX_BYTE: Final = 200
 """The assumed ratio of a segment's size to the size of its indexes.
@@ -60,8 +64,9 @@ REPORTED_SEGMENTS: Final = 1000
 @dataclass(slots=True)
 class Findings:
     problem: str = ""
-    """A description of the first damage found that would make a restore of the backup point fail; empty if none was
-    found."""
+    """Describes the damage that would prevent restoring the backup point, or is empty if none was found. Only the first
+    such damage is described.
+    """
     has_gaps: bool = False
     lost_keys: set[str] = field(default_factory=set)
     damaged_ranges: set[Range] = field(default_factory=set)

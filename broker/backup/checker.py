@@ -6,8 +6,11 @@ least every hour, at least four times per retention window, and when the tiered 
 Nothing is repaired in place: damaged data is uploaded again, and a new full point refers to the new copies. The damage
 stays reported until a later check reads the affected objects successfully, or until the backup no longer needs them.
 
-The backup's state becomes `failing` if the store refuses a check, if three checks in a row fail, or if a check takes
-over ten minutes.
+The backup's state becomes `failing` in any of these cases:
+
+- The store refuses a check.
+- Three checks in a row fail.
+- A check takes over ten minutes.
 """
 
 from __future__ import annotations
@@ -183,9 +186,10 @@ class Checker:
         self.drop_proof()
 
     def drop_proof(self) -> None:
-        """Marks the backup as unchecked, and makes a new check due at once. Call this when earlier checks no longer
-        prove that the backup can be restored, for example because the tiered store has changed. A running check is
-        cancelled, since its result would be outdated too.
+        """Marks the backup as unchecked, and makes a new check due at once.
+
+        Call this when earlier checks no longer prove that the backup can be restored. For example, the tiered store may
+        have changed. A running check is cancelled, since its result would be outdated too.
         """
         if self._running is not None and not (task := self._running[0]).cancel() and not task.cancelled():
             task.exception()  # Otherwise asyncio logs it.

@@ -1,4 +1,4 @@
-"""Determines whether the backup holds the right records of a partition whose replicas had diverged.
+"""Determines whether the backup holds the right records after a partition's replicas have diverged.
 
 When a partition's replicas have diverged, one replica is chosen and the others are rejected. By then, the backup may
 hold the records of a rejected replica. The comparison of leader epochs in planning.py may not notice that, because
@@ -10,8 +10,9 @@ the last choice that it reflects (`chosen_epoch`). If a reported choice has a hi
 leader uploads the partition again. If a rejected replica becomes leader again before its log is replaced, the choice is
 repeated in a later epoch.
 
-A broker reports the backup as "ok" only if the coordinator confirms that the backup reflects every choice that this
-broker knows. A coordinator of a release that ignores choices never confirms any. This module does no I/O.
+A broker reports the backup as "ok" only with the coordinator's confirmation. The coordinator must confirm that the
+backup reflects every choice known to that broker. If the coordinator runs a release that ignores choices, it never
+confirms any. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -48,8 +49,9 @@ def describe_pending(choices: Choices, backed_up: Choices, topics: TopicsImage) 
 
 
 class PendingChoices:
-    """Caches the last result of `describe_pending`, because that text is part of the backup's status, which tiered
-    storage reads once for every partition.
+    """Caches the last result of `describe_pending`.
+
+    That text is part of the backup's status, and tiered storage reads the status once for every partition.
     """
 
     def __init__(self) -> None:

@@ -6,7 +6,7 @@ keeps its whole object from expiring. Consolidation does two things about it:
 
 - It merges adjacent small ranges of a partition. A merged range is merged again only once the newer ranges add up to
   half its size. So ranges grow geometrically, and each byte is uploaded only a logarithmic number of times.
-- It moves ranges out of objects that are mostly unused, and out of tiny objects that hold few ranges.
+- It moves ranges out of two kinds of objects: mostly unused ones, and tiny ones that hold few ranges.
 
 This module does no I/O.
 
@@ -29,7 +29,7 @@ SMALL_RANGE_BYTES: Final = 2 << 20
 TINY_RANGE_BYTES: Final = 16 << 10
 TINY_OBJECT_BYTES: Final = 1 << 20
 MANY_RANGES: Final = 32
-"""A tiny object in the backup store is left alone if it holds at least this many offset ranges that are still in use.
+"""A tiny object in the backup store is left alone if at least this many of its offset ranges are still in use.
 
 Consolidation normally uploads the ranges of tiny objects again, to combine them in larger objects. But when file
 descriptors are scarce, the uploader starts a new object after this many segment files. With many small logs, the new

@@ -185,8 +185,10 @@ class Coordinator:
         return self._writer.has_settings(image, self._settings) and await self._writer.has_metadata(image)
 
     def _has_work(self, now: Instant) -> bool:
-        """Whether a backup point may be needed even though no log and no metadata has changed, for example to repair
-        damage or to erase deleted records."""
+        """Whether a backup point may be needed even though the logs and the metadata are unchanged.
+
+        For example, a point may be needed to repair damage or to erase deleted records.
+        """
         writer, maintenance = self._writer, self._maintenance
         is_rewriting = maintenance.is_repairing or maintenance.is_erasing or self._is_erasure_due(now)
         return is_rewriting or writer.draft.needs_full or writer.is_proof_deleted or bool(self.rejected)

@@ -47,12 +47,12 @@ class Erasure:
         when the pass began. 0 if no pass is running.
         """
         self.erased_ms = 0
-        """The start time of the last completed erasure pass, which rewrote backup objects to get deleted records out of
-        the store.
+        """The start time of the last completed erasure pass. Such a pass rewrites backup objects to remove deleted
+        records from the store.
         """
         self.cleaned: dict[PartitionKey, int] = {}
-        """The compacted logs whose backup may still hold records that compaction has removed, each with the offset up
-        to which the log is compacted. This is as of the brokers' last report of their log positions.
+        """The compacted logs whose backup may still hold records that compaction has removed. Each value is the offset
+        up to which the log is compacted. The data comes from the log positions that the brokers last reported.
         """
 
     def is_due(self, now_ms: int, window_ms: int) -> bool:

@@ -13,7 +13,7 @@ the last broker stops, all partitions are normally final. Nothing is missing the
 stop. A single node gets there with one point.
 
 After a clean stop, the operator may discard the disks and rely on the backup, and no coordinator is left to check it.
-So the broker that writes the last point also checks that point, and repairs the backup as far as its own logs allow.
+So the broker that writes the last point also checks that point. It repairs the backup as far as its own logs allow.
 """
 
 from __future__ import annotations

@@ -139,9 +139,9 @@ def confirm_store(store: ObjectStore, backup_id: Uuid) -> None:
 
 
 class GuardedJob(NamedTuple, Generic[T]):
-    """A job that runs another job, and checks before and afterwards that the store has the expected backup id.
+    """Wraps another job. Before and after that job runs, this checks that the store has the expected backup id.
 
-    The store may be a volume that gets mounted or unmounted, so the same path can lead to a different store at any
+    The store may be a volume that gets mounted or unmounted. So the same path can lead to a different store at any
     time.
     """
 
@@ -253,8 +253,8 @@ def oldest_after_loss(store: ObjectStore, latest: PointHeader) -> PointHeader | 
 def compare_with_restored(store: ObjectStore, latest: PointHeader) -> tuple[PointHeader, set[Uuid]] | None:
     """Finds the topics that have changed since the cluster was automatically restored from this backup.
 
-    Returns the header of the point that was restored, and the ids of the topics that have received records since.
-    Returns None if the last restore was not automatic, or if the restored point has expired.
+    Returns the restored point's header, and the ids of the topics that have received records since the restore. Returns
+    None if the last restore was not automatic, or if the restored point has expired.
     """
     chain, number = Chain(store), latest.generation_start - 1
     if number < latest.oldest or not chain.point(number + 1).header.is_automatic_restore:

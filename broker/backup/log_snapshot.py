@@ -1,5 +1,5 @@
-"""Snapshots of logs for a backup point. A snapshot also finds the byte ranges of the segment files that hold a given
-range of offsets.
+"""Snapshots of logs for a backup point. Given a range of offsets, a snapshot also finds the matching bytes in the
+segment files.
 """
 
 from __future__ import annotations
@@ -38,9 +38,9 @@ class Piece(NamedTuple):
 class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
     """A log's offsets and list of segments at a cut, the instant that a backup point captures.
 
-    The records are uploaded some time after the cut, and compaction may run in between. It may remove a record from
-    before the cut because of a newer record from after the cut, and the backup point would then have neither. So the
-    snapshot keeps the segments as they were at the cut.
+    The records are uploaded some time after the cut, and compaction may run in between. Compaction may remove a record
+    from before the cut because of a newer record from after the cut. The backup point would then have neither record.
+    So the snapshot keeps the segments as they were at the cut.
 
     All snapshots of a cut are taken in a single loop iteration, so `of` only copies references. A snapshot is reused
     for later cuts while all its fields still match the log (position_table.py). `position` must therefore depend only

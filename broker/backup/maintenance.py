@@ -1,7 +1,10 @@
 """Decides which offset ranges to upload again although they are already in the backup.
 
-There are three reasons, in order of priority: to repair damage, to merge small ranges (consolidation), and to get
-deleted records out of the store (erasure).
+There are three reasons, in order of priority:
+
+1. to repair damage;
+2. to merge small ranges (consolidation);
+3. to remove deleted records from the store (erasure).
 """
 
 from __future__ import annotations
@@ -27,8 +30,10 @@ logger = logging.getLogger(__name__)
 
 
 class Maintenance:
-    """Runs the passes that re-upload parts of the backup: to repair damage, to merge small offset ranges, and to erase
-    deleted records. Long methods are generators, to allow time slicing.
+    """Runs the passes that re-upload parts of the backup.
+
+    The passes repair damage, merge small offset ranges, and erase deleted records. Long methods are generators, to
+    allow time slicing.
     """
 
     def __init__(self, erasure: Erasure) -> None:

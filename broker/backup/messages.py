@@ -68,7 +68,7 @@ class Task(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The offset ranges (spans) to upload for one partition.
 
     `last_offset` and `last_epoch` identify the last record in the partition's backup. The spans are uploaded only if
-    the log has the same leader epoch at that offset, which shows that the log and the backup have not diverged. A
+    the log has the same leader epoch at that offset. Equal epochs show that the log and the backup have not diverged. A
     `last_offset` of -1 skips this check.
     """
 
@@ -144,8 +144,9 @@ class Poll(msgspec.Struct, frozen=True, tag=True):
 
 
 class Pause(msgspec.Struct, frozen=True, tag=True):
-    """Asks the broker to record its log positions for a backup point, and to stop its high watermarks from advancing
-    for at most `limit_ms`.
+    """Asks the broker to record its log positions for a backup point.
+
+    The broker also stops its high watermarks from advancing, for at most `limit_ms`.
     """
 
     cut: Uuid
@@ -153,8 +154,9 @@ class Pause(msgspec.Struct, frozen=True, tag=True):
 
 
 class Resume(msgspec.Struct, frozen=True, tag=True):
-    """Asks the broker to let its high watermarks advance again, and to report the log positions that it recorded at
-    `Pause`.
+    """Asks the broker to let its high watermarks advance again.
+
+    The broker also reports the log positions that it recorded at `Pause`.
     """
 
     cut: Uuid

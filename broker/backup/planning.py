@@ -6,8 +6,8 @@ backup's last offset with its own log, as it does for a follower. The backup the
 
 Compacted logs need care. Suppose that the backup has a record, and the log later gets a tombstone for its key. If
 compaction removes the tombstone before it is uploaded, a restore would bring the record back. The same goes for an
-abort marker. So new records are added to the backup of a compacted log only if they reach the log's end, and compaction
-has removed none of them. Otherwise the whole log is uploaded again, from one snapshot of its segments.
+abort marker. So new records are added to a compacted log's backup only if both hold: they reach the log's end, and
+compaction has removed none of them. Otherwise the whole log is uploaded again, from one snapshot of its segments.
 
 Damaged batches are left out, and recorded as gaps. An upload with a new gap does not replace intact ranges.
 """
@@ -51,8 +51,8 @@ class Applied(NamedTuple):
     """Whether the partition is now backed up to the position that the backup point needs. If not, `backup` is an
     intermediate state, from which the next upload continues."""
     is_log_damaged: bool = False
-    """Whether an upload of the whole log was discarded because some of the log's batches are damaged, and the existing
-    backup has intact copies of them.
+    """Whether an upload of the whole log was discarded because of damaged batches. This happens if the existing backup
+    has intact copies of those batches.
     """
 
 

@@ -1,5 +1,4 @@
-"""Tracks the log positions of the partitions that a broker leads, as of the last cut (the instant that a backup point
-captures).
+"""Tracks where the logs that a broker leads stood at the last cut. A cut is the instant that a backup point captures.
 
 At each cut, every log is compared with its previous snapshot, and only a changed log gets a new snapshot and position.
 Logs do not have to report their changes, so no change can be missed.
@@ -30,7 +29,7 @@ class PositionTable:
     def __init__(self) -> None:
         self.snapshots: dict[PartitionKey, LogSnapshot] = {}
         self.digest = b""
-        """An id of the current set of positions, which changes whenever they do. It is empty until positions have been
+        """Identifies the current set of positions, and changes whenever they do. It is empty until positions have been
         recorded for a backup point.
         """
         self._positions: dict[PartitionKey, Position] = {}

@@ -8,8 +8,9 @@ DAY_S: Final = 86_400
 DAYS_PER_PASS: Final = 7
 DAILY_BYTES_MIN: Final = 64 << 20
 CHECK_BYTES_MAX: Final = 64 << 20
-"""The maximum number of bytes that one check of the backup reads back. This keeps each check short: a large backup is
-read over more checks instead."""
+"""One check of the backup reads back at most this many bytes. This keeps each check short: a large backup is read over
+more checks instead.
+"""
 SAVED_BYTES_MAX: Final = 4 << 20
 """The initial budget of bytes that the backup's checks may read from the store. If a check leaves some of the budget
 unused, at most this many bytes carry over to the next check.

@@ -5,8 +5,8 @@ and the next point continues from there. So a pass eventually reaches the last p
 work in the first ones.
 
 The backup of a compacted log must not mix ranges from before and after a compaction (planning.py says why). So a
-re-uploaded range replaces the old ranges only if it has the same size, which shows that compaction has not changed it.
-If compaction has changed the range, the only option is to upload the whole log.
+re-uploaded range replaces the old ranges only if it has the same size. An equal size shows that compaction has not
+changed the range. If compaction has changed the range, the only option is to upload the whole log.
 """
 
 from __future__ import annotations
@@ -21,8 +21,8 @@ from storage.backup.data_objects import RANGE_BYTES_MAX
 from storage.backup.points import PartitionBackup, PartitionKey, Range
 
 COMPACTED_BYTES_MAX: Final = 16 << 20
-"""The size limit for uploading a whole compacted log again, when the only purpose is to merge small offset ranges in
-the backup (consolidation).
+"""Consolidation may upload a whole compacted log again, just to merge small offset ranges in the backup. It does so
+only for logs up to this size.
 """
 
 ChooseGroups = Callable[[Sequence[Range]], Iterable[Sequence[Range]]]

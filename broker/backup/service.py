@@ -96,13 +96,13 @@ class BackupService:
         self._current: Instant | None = None
         """The latest time at which the backup is known to have had all committed records."""
         self._proven: Instant | None = None
-        """The start time of the latest check of the backup that found no damage. The value is kept when another broker
-        becomes the backup coordinator.
+        """When the latest successful check of the backup started. A check is successful if it finds no damage. The
+        value is kept when another broker becomes the backup coordinator.
         """
         self._deletions: dict[Uuid, float] = {}
-        """For each remote segment that is waiting for deletion, the time when `may_delete` first found that no backup
-        point should need it. The segment is deleted only once the backup has all records that were committed by that
-        time.
+        """The remote segments that are waiting for deletion. Each value is the time when `may_delete` first found that
+        no backup point should need the segment. The segment is deleted only once the backup has all records that were
+        committed by that time.
         """
 
     @property

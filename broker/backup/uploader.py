@@ -55,9 +55,7 @@ class _SpanUpload:
     span: Span
     result: SpanResult
     open_ranges: int = 0
-    """The number of parts of this offset range (span) that have been located in the segment files, but are not uploaded
-    yet.
-    """
+    """How many parts of this offset range (span) have been located in the segment files, but are not uploaded yet."""
     is_planned: bool = False
     has_lost_segments: bool = False
 

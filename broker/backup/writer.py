@@ -219,8 +219,7 @@ class PointWriter:
     async def note_deletions(
         self, partitions: Mapping[PartitionKey, PartitionBackup], only: Collection[PartitionKey] | None = None
     ) -> None:
-        """Records which backup objects hold records that have since been deleted from the logs, so that they get
-        erased.
+        """Notes which backup objects still hold records that the logs have deleted. Those records are erased later.
 
         Must be called whenever the brokers have reported their log positions, even if no backup point is written.
         """

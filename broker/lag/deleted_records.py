@@ -1,8 +1,8 @@
-"""Counts the records of one partition that were deleted before a monitored group had read them. Does no I/O.
+"""Counts how many records were deleted from one partition before a monitored group had read them. Does no I/O.
 
-A committed offset below the log start offset does not prove a loss, because a consumer may have fetched the records and
-not committed them yet. So deleted offsets count as lost only if the group then fails to commit for too long, or if its
-next commit shows that it skipped them. Compaction is not counted, because it does not move the log start offset.
+A committed offset below the log start offset does not prove a loss. A consumer may have fetched the records and not
+committed them yet. So deleted offsets count as lost in only two cases: the group then fails to commit for too long, or
+its next commit skips them. Compaction is not counted, because it does not move the log start offset.
 
 Even then, the loss is marked as uncertain in two cases:
 
@@ -40,8 +40,8 @@ class Loss(NamedTuple):
 
 class DeletedRecords(msgspec.Struct, eq=False, gc=False):
     lost: int = 0
-    """The number of offsets that a commit of the group has skipped because their records were deleted. This number is
-    reset to 0 when the loss is reported.
+    """How many offsets the group's commits have skipped because the records were deleted. This number is reset to 0
+    when the loss is reported.
     """
     is_lost_certain: bool = False
     pending: int = 0

@@ -1,7 +1,7 @@
 """Decides whether one member of a group is catching up. Does no I/O.
 
-A client library passes fetched records to its application one partition at a time. So while a member catches up at full
-speed, the records in one of its partitions can wait for longer than the lag limit, and that partition looks stalled.
+A client library passes fetched records to its application one partition at a time. So the records in one partition can
+wait for longer than the lag limit, even while the member catches up at full speed. That partition then looks stalled.
 This module recognizes the case by the member's *total lag*, the sum of the lags in all its partitions. The member is
 making progress whenever that total reaches a new low.
 
@@ -26,8 +26,8 @@ from broker.lag.position import Position
 def has_old_records(position: Position, limit_s: float) -> bool:
     """Whether a partition's oldest unread record has waited at least half the lag limit.
 
-    A commit counts as a member's progress only in such a partition. Otherwise a member could seem to be catching up
-    while it reads only the new records of its healthy partitions, and is stuck in another.
+    A commit counts as a member's progress only in such a partition. Otherwise a member that is stuck in one partition
+    could seem to be catching up, just by reading new records in its healthy partitions.
     """
     return position.longest_wait_s >= limit_s / 2
 
@@ -50,8 +50,11 @@ def track_commits(positions: Collection[Position]) -> bool:
 
 
 def note_progress(positions: Collection[Position], limit_s: float, now_s: float) -> None:
-    """Marks all of a member's partitions (`positions`) as making progress, if the member has just committed old records
-    and its total lag has reached a new low."""
+    """Marks all of a member's partitions (`positions`) as making progress, if both hold:
+
+    - The member has just committed old records.
+    - Its total lag has reached a new low.
+    """
     moved = [each for each in positions if each.last_move is not None]
     has_shrunk = track_commits(positions)
     if _begins_again(positions, moved, limit_s, now_s):
@@ -84,7 +87,7 @@ def _works_off_backlog(position: Position, limit_s: float) -> bool:
 
 
 def _begins_again(positions: Collection[Position], moved: list[Position], limit_s: float, now_s: float) -> bool:
-    """Whether to forget the lowest total lag that a member has had, and measure its progress from the current total.
+    """Whether to measure a member's progress from its current total lag, instead of its lowest total so far.
 
     This happens in two cases:
 

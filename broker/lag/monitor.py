@@ -1,7 +1,7 @@
 """Samples the groups that this broker coordinates, and reports their lag in time and their backlogs.
 
-It keeps one `Position` for each partition of a group, and one bounded history of end offsets for each partition that
-any group reads. A partition with no new and no unread records costs only a few comparisons per sample.
+It keeps one `Position` for each partition of a group. For each partition that any group reads, it also keeps one
+bounded history of end offsets. A partition with no new and no unread records costs only a few comparisons per sample.
 """
 
 from __future__ import annotations
@@ -284,7 +284,7 @@ class LagMonitor:
     # Reporting.
 
     def has_sampled(self, shards: Iterable[int] = ()) -> bool:
-        """Whether the last lag sample is recent enough to use, and covers the groups of all `shards`.
+        """Whether there is a recent enough lag sample that covers the groups of all `shards`.
 
         `shards` are partition numbers of `__consumer_offsets`.
         """

@@ -57,8 +57,8 @@ class Position(msgspec.Struct, eq=False, gc=False):
     If not, `committed` holds the partition's end offset at the time when the lag monitor first saw the group.
     """
     is_watched: bool = False
-    """Whether the group is expected to keep reading this partition, in which case its backlog is reported even while
-    the group has no members.
+    """Whether the group is expected to keep reading this partition. If so, the backlog is reported even while the group
+    has no members.
     """
     idle_s: float = 0.0
     """How long records have been waiting since the committed offset last moved. Time in which the partition had no
@@ -305,8 +305,8 @@ class Position(msgspec.Struct, eq=False, gc=False):
     def record_search(self, result: tuple[int, bool] | None, now_s: float) -> None:
         """Stores the result of searching the log for the next record that a consumer would receive.
 
-        `result` is (the offset that the search reached, whether a record is at that offset), or None if the search
-        failed.
+        `result` is a pair: the offset that the search reached, and whether a record is at that offset. It is None if
+        the search failed.
         """
         self.searched_s = now_s
         self.failed_searches = 0 if result else self.failed_searches + 1

@@ -1,8 +1,8 @@
-"""Decides whether the lag of a group in one partition shrinks. Does no I/O.
+"""Decides whether a group's lag in one partition is shrinking. Does no I/O.
 
-Records often come in bursts. The lag then falls between bursts even if the group is too slow, and rises with each burst
-even if the group is catching up. So this module compares the peaks of the lag. The group is falling behind for as long
-as the lag keeps reaching new peaks.
+Records often come in bursts. Between bursts, the lag falls even if the group is too slow. With each burst, the lag
+rises even if the group is catching up. So this module compares the peaks of the lag. The group is falling behind for as
+long as the lag keeps reaching new peaks.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ import msgspec
 from protocol.extensions.group_lag import Progress
 
 OVERDUE_FACTOR: Final = 1.5
-"""The factor that decides how long to wait for a new peak or a new low of a group's lag. With a factor of 1.5:
+"""The factor that decides how long to wait for a group's lag to reach a new peak or a new low. With a factor of 1.5:
 
 - If the lag usually reaches a new peak every 60 s, it counts as no longer growing after 90 s without one.
 - If the oldest unread record has waited 200 s, the lag counts as no longer shrinking after 300 s without a new low.

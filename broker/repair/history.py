@@ -1,7 +1,11 @@
-"""The file that keeps the repair state across restarts: the scrubber's position, recent repairs, the differences
-between replicas, and which replica was chosen to resolve each difference.
+"""The file that keeps the repair state across restarts. It holds:
 
-If the file is lost, the scrubber starts over and finds the differences again, and earlier repairs no longer count as
+- the scrubber's position;
+- recent repairs;
+- the differences between replicas;
+- the replica that was chosen to resolve each difference.
+
+If the file is lost, the scrubber starts over and finds the differences again. Earlier repairs then no longer count as
 signs of a failing disk. The operator's choices survive, because the other brokers store them too.
 """
 

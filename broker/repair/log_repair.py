@@ -496,8 +496,8 @@ class LogRepair:
     async def restore_producers(self) -> None:
         """Rebuilds the producer state and the transaction indexes once all damaged offset ranges are repaired.
 
-        Both are derived from the log's batches. If that happened while the log was damaged, they lack the effects of
-        the batches that were missing.
+        Both are derived from the log's batches. If they were derived while the log was damaged, they lack the effects
+        of the missing batches.
         """
         log = self._log
         offset = self._log.replay_offset

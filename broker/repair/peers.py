@@ -140,7 +140,7 @@ class Peers:
         return sum(int.from_bytes(each[:8]) > gap.start_offset for each in responses) if all(responses) else None
 
     async def _find_end_of_damage(self, broker_id: int, start_offset: int, end_offset: int) -> int:
-        """Returns the offset at which another broker's damaged range ends, or `end_offset` if it reaches that far.
+        """Returns the offset at which another broker's damaged range ends, but at most `end_offset`.
 
         A fetch response does not say where the damage ends, so this probes offsets in an exponential search.
         """

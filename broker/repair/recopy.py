@@ -9,8 +9,8 @@
 would keep deleted keys and open transactions forever. `broker/replication/removed_tombstones.py` finds such followers.
 If the old log also differs from another replica, it is kept as a stray log instead of being deleted.
 
-An election may still need the old log, so the old log is kept until the copy is synced and has reached the leader's
-high watermark. The copy's folder is named like a deleted log, so the next start of Barnabas or Apache Kafka removes an
+An election may still need the old log. So that log is kept until the copy is synced and has reached the leader's high
+watermark. The copy's folder is named like a deleted log, so the next start of Barnabas or Apache Kafka removes an
 unfinished copy.
 """
 
@@ -103,8 +103,10 @@ class LogRecopy:
                 await asyncio.sleep(PAUSE_S)
 
     def _is_complete(self, copy: Log, high_watermark: int) -> bool:
-        """Whether the copy may replace the old log. Reaching the leader's high watermark is not enough, because a
-        leader that has just started can report a high watermark that is too low.
+        """Whether the copy may replace the old log.
+
+        Reaching the leader's high watermark is not enough. A leader that has just started can report too low a high
+        watermark.
         """
         return copy.log_end_offset >= max(high_watermark, self._removed_end, self._old.log_end_offset)
 

@@ -12,6 +12,7 @@ Log directories fail independently. Suppose that a directory holds a partition's
 removes that directory from `log.dirs`. The partition then stays offline until the directory is back, whereas Kafka
 recreates it empty.
 
-To move a log to another directory, the broker copies the log, syncs the copy, renames the old log, and gives the copy
-the old log's name. After a crash at any step, at least one complete log exists, and the next start continues the move.
+To move a log to another directory, the broker copies the log and syncs the copy. It then renames the old log, and gives
+the copy the old log's name. After a crash at any step, at least one complete log exists, and the next start continues
+the move.
 """

@@ -64,7 +64,7 @@ class IdleReader(Protocol):
     """
 
     def wake(self, has_records: bool = False) -> None:
-        """Includes the replica in the session's next fetch, and in a fetch that is currently waiting."""
+        """Includes the replica in the session's next fetch. If a fetch is waiting now, it includes the replica too."""
 
     def wake_if_outdated(self) -> None: ...
 

@@ -1,8 +1,11 @@
 """The replication state of one partition: leadership, ISR and high watermark. Pure: no log, no clock.
 
-The caller owns the log, and passes in its end offset and the monotonic time in seconds. This class decides, and the
-caller acts: how far the high watermark may advance (`next_high_watermark`), whether an append is acknowledged
-(`acknowledgement`), and when to shrink or expand the ISR (`shrunk_isr`, `expanded_isr`, `deadline`).
+The caller owns the log, and passes in its end offset and the monotonic time in seconds. The caller also acts on this
+class's decisions:
+
+- how far the high watermark may advance (`next_high_watermark`);
+- whether an append is acknowledged (`acknowledgement`);
+- when to shrink or expand the ISR (`shrunk_isr`, `expanded_isr`, `deadline`).
 
 Invariants:
 
@@ -44,7 +47,7 @@ JOIN_WAIT_S: Final = 0.25
 """How long the high watermark waits for a follower outside the ISR, counted from when the follower was last caught up.
 """
 JOIN_WAIT_ROUNDS: Final = 3
-"""How long the high watermark waits for a follower that is about to join the ISR, as a multiple of the time between the
+"""How long the high watermark waits for a follower that is about to join the ISR. The unit is the interval between the
 follower's fetches. The wait is at least `JOIN_WAIT_S`.
 
 One interval covers the follower's last fetch, one covers its next fetch, and one is a safety margin.
@@ -64,16 +67,16 @@ class FollowerState:
     round_s: float = 0.0
     """The time between the follower's last two fetches if it is keeping pace, and otherwise 0.
 
-    A follower keeps pace if it is behind the leader's log end, but has copied everything that the leader had at the
-    time of the follower's previous fetch.
+    A follower that keeps pace is behind the leader's log end. But it has copied everything that the leader had at the
+    follower's previous fetch.
     """
     previous_round_s: float = 0.0
     broker_epoch: int | None = None
     out_since_s: float | None = None
     """When the follower left the ISR, for diagnostics. None if it is in the ISR or the time is unknown."""
     was_out_before: bool = False
-    """Whether the follower was already outside the ISR when this broker became leader, and so may have been out for
-    longer than `out_since_s` says.
+    """Whether the follower was already outside the ISR when this broker became leader. If so, the follower may have
+    been out for longer than `out_since_s` says.
     """
 
     def reset(self, now_s: float, leader_end_offset: int, *, is_new_leader: bool, is_in_sync: bool) -> None:
@@ -123,8 +126,8 @@ class FollowerState:
     def join_deadline_s(self, wait_max_s: float) -> float:
         """Returns the time until which the high watermark waits for this follower while it is outside the ISR.
 
-        The wait depends on how often the follower fetches. Of its last two fetch intervals, the shorter one is used,
-        because a single long interval is more likely an outage than the follower's normal pace.
+        The wait depends on how often the follower fetches. Of its last two fetch intervals, the shorter one is used. A
+        single long interval is more likely an outage than the follower's normal pace.
         """
         wait_s = max(JOIN_WAIT_S, JOIN_WAIT_ROUNDS * min(self.round_s, self.previous_round_s))
         return self.last_caught_up_s + min(wait_s, wait_max_s)
@@ -433,9 +436,7 @@ class Partition:
         return tuple(each for each in self.isr if each != follower.broker_id)
 
     def deadline(self, leader_end_offset: int, lag_max_s: float) -> float | None:
-        """Returns the earliest time at which a follower will have lagged long enough to be removed from the ISR,
-        assuming that no more fetches arrive.
-        """
+        """Returns the earliest time at which a lagging follower must leave the ISR, if no more fetches arrive."""
         if self.is_single or self.proposed_isr is not None or not self.is_leader:
             return None
         due = [

@@ -208,8 +208,8 @@ class ReplicaPublisher:
         """Makes replicas leaders or followers without yielding to the event loop. Most metadata changes need nothing
         else.
 
-        Returns False, and changes nothing, if one of the partitions is not hosted here yet, or if there are too many
-        changes for one loop iteration.
+        Returns False and changes nothing in two cases: one of the partitions is not hosted here yet, or there are too
+        many changes for one loop iteration.
         """
         if len(changes.leaders) + len(changes.followers) > CHANGED_AT_ONCE:
             return False
@@ -583,10 +583,10 @@ class ReplicaPublisher:
     # Deleted and stray logs.
 
     def _is_side_of_difference(self, name: TopicPartition, topic_id: Uuid) -> bool:
-        """Whether the log of a replica that was reassigned to another broker must be kept instead of deleted.
+        """Whether this broker must keep a replica's log after the replica was reassigned to another broker.
 
-        The log must be kept if its records are known to differ from another replica's, because the operator may still
-        want these records. The operator can also allow the deletion (`Replica.discardable_epoch`).
+        The log must be kept if its records are known to differ from another replica's. The operator may still want
+        these records, but can also allow the deletion (`Replica.discardable_epoch`).
         """
         manager, key = self._manager, (topic_id, name.partition)
         replica = manager.find_by_id(*key)

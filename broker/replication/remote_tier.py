@@ -91,8 +91,9 @@ class RemoteFetches(Protocol):
     def is_ready(self, replica: Replica, offset: int, is_read_committed: bool) -> bool: ...
 
     def release(self, replica: Replica, offset: int, is_read_committed: bool) -> None:
-        """Records that the result of a remote read has been put into a response, so that the read no longer counts
-        against the limit for pending reads.
+        """Records that the result of a remote read has been put into a response.
+
+        The read then no longer counts against the limit for pending reads.
         """
         ...
 
@@ -135,7 +136,7 @@ class RemoteTier(Protocol):
         ...
 
     async def remote_prefix(self, replica: Replica, leader_id: int, leader_epoch: int, log: Log) -> RemotePrefix | None:
-        """Returns the part of the log in remote storage that a follower should skip instead of fetching, or None if the
+        """Returns the log's remote part, which a follower should skip instead of fetching it. Returns None if the
         leader has all records locally.
 
         `log` is the replica's log, or a new copy that will replace it. Raises ApiError or OSError.

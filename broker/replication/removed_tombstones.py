@@ -49,11 +49,10 @@ class _Removal(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The partition's leader epoch when the tombstones were removed. After an unclean election, a later epoch may have
     new records at the same offsets, and the removal does not apply to those."""
     is_copied: bool
-    """Whether this log is still being copied from scratch, and the copying began after the leader had removed the
-    tombstones.
+    """Whether this log is an unfinished copy that began from scratch after the leader had removed the tombstones.
 
-    Normally, a follower whose log ends below `end_offset` may have keys whose tombstones it will never get, and must
-    start over. A copy that began after the removal never got those keys, so it may continue.
+    Normally, a follower must start over if its log ends below `end_offset`. It may have keys whose tombstones it will
+    never get. A copy that began after the removal never got those keys, so it may continue.
     """
 
 
@@ -76,8 +75,8 @@ class RemovedTombstones:
         self._stored: dict[_Key, _Removal] = {}
         self._lock = asyncio.Lock()
         self.outdated: dict[Replica, int] = {}
-        """The followers that must copy their logs again because they missed removed tombstones, each with the leader
-        epoch in which that was detected.
+        """The followers that must copy their logs again because they missed removed tombstones. Each value is the
+        leader epoch in which that was detected.
         """
 
     def end_offset(self, replica: Replica) -> int:

@@ -29,7 +29,7 @@ from protocol.ids import TopicPartition
 from protocol.throttled_replicas import DIRECTORY_RATE, FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_RATE, LEADER_REPLICAS
 
 ALL: Final = None
-"""The value that stands for all partitions of a topic in a list of throttled partitions."""
+"""In a list of throttled partitions, this value stands for the whole topic."""
 
 
 class SampledRate(WindowedSum):

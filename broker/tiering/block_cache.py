@@ -7,8 +7,8 @@ Each block is a file without a name, on the disk of a log directory. This has th
 - A crash leaves nothing to clean up.
 
 Most remote data is read once, by a consumer that replays a topic. So once a consumer has read past a block, the block
-is soon evicted, usually before the kernel has written it to the disk. If the same block is downloaded a second time, it
-is evidently read more than once, and stays for as long as there is room (the 2Q policy).
+is soon evicted, usually before the kernel has written it to the disk. A block that is downloaded a second time is
+evidently read more than once. Such a block stays for as long as there is room (the 2Q policy).
 
 Blocks are downloaded 8 MiB ahead of a consumer. A cache below 16 MiB has smaller blocks, and so makes more requests. A
 cache below 8 KiB, including a size of 0, keeps a single block of the largest size, and serves one read at a time.
@@ -153,7 +153,7 @@ class BlockCache:
             self.blocks.trim()
 
     def is_new(self, key: _BlockKey) -> bool:
-        """Whether the block is cached, and no consumer is known to have read past it."""
+        """Whether both hold: the block is cached, and no consumer is known to have read past it."""
         return key in self.blocks and key not in self._ever_passed
 
     def mark_passed(self, key: _BlockKey) -> None:

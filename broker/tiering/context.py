@@ -40,8 +40,8 @@ class Guards(Protocol):
         the timestamp that a backup point would get now, or 0 without a backup.
 
         Backup points that are older than the event may still need the segment, so `may_delete` keeps its objects until
-        those points have expired. If this broker's clock is behind, its own time would make the event look older than
-        it is, and the objects would be deleted too early.
+        those points have expired. If this broker's clock is behind, its own time would make the event look too old. The
+        objects would then be deleted too early.
         """
 
     def damaged_segments(self) -> Iterable[Uuid]:

@@ -73,8 +73,9 @@ class CopyComparison:
         return ComparedCopies(self._wrong, merge_ranges(unchecked))
 
     async def _compare(self, segment: RemoteSegment, end_offset: int) -> int:
-        """Compares one remote segment with the local log. Returns the offset that the comparison reached, which is
-        below `end_offset` if the remote segment could not be read to that offset.
+        """Compares one remote segment with the local log, and returns the offset that the comparison reached.
+
+        The result is below `end_offset` if the remote segment could not be read that far.
         """
         offset = max(segment.start_offset, self._log.local_start_offset)
         while offset < end_offset and (batches := await self._read(segment, offset, end_offset)) is not None:
@@ -84,8 +85,9 @@ class CopyComparison:
         return offset
 
     async def _read(self, segment: RemoteSegment, offset: int, end_offset: int) -> list[RecordBatch] | None:
-        """Reads batches from a remote segment. Returns None instead of raising if that fails. An outage of the object
-        store must not keep the operator from choosing which of the diverged replicas to keep.
+        """Reads batches from a remote segment. Returns None instead of raising if that fails.
+
+        Even while the object store is down, the operator must be able to choose among diverged replicas.
         """
         if self._is_store_failing:
             return None

@@ -92,8 +92,8 @@ class SegmentCopier:
         self._error_throttle = LogThrottle(ERROR_INTERVAL_S)
         self._waiting_since_s: dict[Replica, float] = {}
         self._producers: dict[Replica, KnownProducers] = {}
-        """The producer state at the end of each replica's last copied segment. The copy of the next segment takes the
-        entry, and uses it if that segment's producer snapshot file is missing and must be rebuilt.
+        """The producer state at the end of each replica's last copied segment. The upload of the next segment takes the
+        entry. If that segment's producer snapshot file is missing, the entry is used to rebuild the file.
         """
 
     def schedule(self, replica: Replica) -> None:
@@ -237,8 +237,8 @@ class SegmentCopier:
     async def _begin_attempt(self, replica: Replica, new: RemoteSegment) -> RemoteSegment:
         """Records the start of an upload, and returns the segment metadata to use for it.
 
-        That is normally `new`. After many failures, the metadata of a failed attempt for the same records is reused
-        instead, so that the metadata topic does not keep growing.
+        That is normally `new`. After many failures, this reuses the metadata from a failed attempt for the same
+        records. Otherwise the metadata topic would keep growing.
         """
         failures = self.failures.get(replica)
         failed = None if failures is None else failures.take_settled()

@@ -1,7 +1,7 @@
 """A cache of downloads, bounded in bytes and entries, that evicts the least recently used entry.
 
-Concurrent requests for one key share a download. The download continues even if its callers give up, so that a client
-that retries makes progress however slow the store is. Failures are not cached.
+Concurrent requests for one key share a download. The download continues even if its callers give up. So a retrying
+client makes progress, however slow the store is. Failures are not cached.
 """
 
 from __future__ import annotations

@@ -37,8 +37,8 @@ PAUSE_MAX_S: Final = 900.0
 remote read is kept for the consumer. `PAUSE_MIN_S` is the lower limit.
 """
 TAKEN_EXPIRY_S: Final = 1.0
-"""How long the result of a remote read is kept after a fetch has used it. The same fetch may need the result again,
-because a fetch rereads all its partitions if one of them had to wait for the disk.
+"""How long the result of a remote read is kept after a fetch has used it. The same fetch may need the result again: if
+one partition had to wait for the disk, the fetch rereads all its partitions.
 """
 SWEEP_S: Final = 1.0
 KNOWN_MAX: Final = 20_000

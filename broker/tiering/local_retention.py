@@ -111,8 +111,10 @@ class LocalRetention:
         return await self._context.read_lane(log).run(log.local_retention_end, copied_end, now_ms)
 
     async def _check_copies(self, replica: Replica, due_end: int) -> tuple[int, _Failure | None]:
-        """Verifies the remote copies up to `due_end`, a limited number at a time. Returns the offset below which all
-        copies are intact, and the failure that stopped the check, if any.
+        """Verifies the remote copies up to `due_end`, a limited number at a time.
+
+        Returns (offset, failure). All copies below the offset are intact. The failure is what stopped the check, or
+        None.
         """
         log = replica.log
         offset, checked = max(log.local_start_offset, log.log_start_offset), 0

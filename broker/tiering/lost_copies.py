@@ -1,4 +1,4 @@
-"""Makes a leader upload a segment again if the object store has lost the copy, and the segment is still on the local
+"""Makes a leader upload a segment again if the object store has lost the copy. The segment must still be on the local
 disk.
 
 The backup's checks and `topic verify` report lost copies. Such a report may be outdated, or come from a broker that

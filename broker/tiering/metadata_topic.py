@@ -46,8 +46,9 @@ _ID_WORDS: Final = Struct(">4I")
 
 
 def metadata_partition(topic_id: Uuid, partition: int, partitions: int) -> int:
-    """Returns the partition of `__remote_log_metadata` that holds the events of a user's partition. As in Kafka, the
-    choice is based on the murmur2 hash of the user partition's Java hash code.
+    """Returns the partition of `__remote_log_metadata` that holds a user partition's events.
+
+    As in Kafka, the choice is based on the murmur2 hash of the user partition's Java hash code.
     """
     words = _ID_WORDS.unpack(topic_id)
     code = 1
@@ -62,8 +63,10 @@ def key_of(replica: Replica) -> PartitionKey:
 
 class MetadataTopic:
     def __init__(self, context: TieringContext, on_change: Callable[[SegmentEvent | None], None]) -> None:
-        """Creates the topic's reader and producer. `on_change` is called with each new event, and with None when a
-        partition has loaded or reading starts over.
+        """Creates the topic's reader and producer.
+
+        `on_change` is called with each new event. It is called with None when a partition has loaded, and when reading
+        starts over.
         """
         self._context = context
         self._reader = MetadataReader(context, on_change)

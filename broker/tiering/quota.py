@@ -29,7 +29,7 @@ class ByteQuota:
         self._clock = clock
         self._used = 0.0
         """The number of transferred bytes that still count against the limit, as of `_updated_s`. Each transfer adds to
-        this number, and it decreases over time at the limit's rate.
+        this number. Over time, the number decreases at the limit's rate.
         """
         self._updated_s = clock.monotonic()
         self._throttle_times = Average()

@@ -313,8 +313,8 @@ def _missing_segment(offset: int) -> ApiError:
 
 
 def _first_gap(segments: list[RemoteSegment], lineage: Lineage, offset: int, end_offset: int) -> int | None:
-    """Returns the first offset from `offset` up to `end_offset` whose record is in none of the remote segments, or None
-    if there is no such gap.
+    """Returns the first offset whose record is in none of the remote segments, or None if there is no such gap. Only
+    the range from `offset` up to `end_offset` is searched.
 
     A segment counts only as far as it matches the log's leader epochs (`lineage`).
     """

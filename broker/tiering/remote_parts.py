@@ -75,8 +75,8 @@ class RemoteParts:
         """Returns values that show whether a log must be compared with its remote segments again. The caller repeats
         the comparison whenever the values change.
 
-        The values do not change when a segment is uploaded, or when this replica deletes one, because neither needs a
-        new comparison.
+        No new comparison is needed when a segment is uploaded or when this replica deletes one. So neither event
+        changes the values.
         """
         log, state = replica.log, self._metadata.state
         deleted_end = state.deleted_ends.get(key_of(replica), 0)

@@ -169,9 +169,13 @@ class SegmentReader:
     async def _skip(self, batch: _Batch, limit: int, offset: int, timestamp: int = 2**63) -> int:
         """Returns the file position at which a search for `offset` or `timestamp` should continue after `batch`.
 
-        This is a fast path that skips many small batches with one read. It skips only batches whose offsets are all
-        below `offset`, whose timestamps are all below `timestamp`, and which end by the file position `limit`. If
-        nothing can be skipped, the result is the end of `batch`.
+        This is a fast path that skips many small batches with one read. A batch is skipped only if all three hold:
+
+        - All its offsets are below `offset`.
+        - All its timestamps are below `timestamp`.
+        - It ends at or before the file position `limit`.
+
+        If nothing can be skipped, the result is the end of `batch`.
         """
         block_bytes = self._blocks.block_bytes
         end = min(batch.end + _SKIP_BYTES, batch.position - batch.position % block_bytes + block_bytes, limit)

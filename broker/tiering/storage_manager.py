@@ -1,7 +1,7 @@
 """Copies, reads and deletes remote segments, through the node's I/O process and two caches.
 
-It also runs a health check of the object store, at startup and after a failure, and repeats the check until it
-succeeds. So a wrong bucket or an outage is logged once and with its cause, and `doctor` can show it.
+It also checks the object store's health at startup and after a failure. The check is repeated until it succeeds. So a
+wrong bucket or an outage is logged once, with its cause, and `doctor` can show it.
 
 A single request to the store is repeated if it fails, or if its connection is idle for 30 seconds
 (`rsm.config.storage.s3.api.call.attempt.timeout`). Only idle time counts, so an upload can finish on a slow link. And
@@ -10,8 +10,8 @@ only that request is repeated, so one failed part does not restart the upload of
 Limits:
 
 - Outside of Linux, an upload that hangs is repeated only after 22 minutes.
-- The memory of the I/O process grows with `remote.log.reader.threads` and `rsm.config.chunk.size`, and with compression
-  and encryption.
+- The memory of the I/O process grows with `remote.log.reader.threads` and `rsm.config.chunk.size`. Compression and
+  encryption also increase it.
 - MinIO, and a folder that is used as the store, refuse topic names of over 232 characters.
 
 Counterpart: RemoteStorageManager and RemoteIndexCache.

@@ -1,8 +1,8 @@
 """Turns `barnabas.tiered.url` and Aiven's `rsm.config.*` keys into a store location, a format and cache limits.
 
 Incomplete credentials, such as a key id without a secret key, are an error. An AWS credentials file is read again every
-10 seconds. If the credentials do not allow listing the S3 bucket, S3 answers a request for a missing object with
-"access denied" instead of "not found".
+10 seconds. The credentials may lack the permission to list the S3 bucket. S3 then reports a missing object as "access
+denied" instead of "not found".
 """
 
 from __future__ import annotations
@@ -28,8 +28,8 @@ Larger blocks would slow down uncached reads, which wait for a whole block. They
 each partition that is being read keeps one block.
 """
 _BLOCKS_MIN: Final = 16
-"""The minimum number of blocks that the cache of remote segments must be able to hold. A small cache uses smaller
-blocks to reach this number.
+"""The remote segment cache must have room for at least this many blocks. A small cache uses smaller blocks to reach
+this number.
 """
 _CACHE_BYTES_MIN: Final = 8192
 _CACHE_FILES_MIN: Final = 256

@@ -20,8 +20,8 @@ from storage.remote.errors import DamagedCopyError, StoreError
 from storage.remote.segment_metadata import RemoteSegment
 
 SEGMENTS_AT_ONCE: Final = 8
-"""The number of remote segments that one request of `topic verify` checks. The request then finishes within the
-client's timeout, even if each call to the object store takes a second.
+"""How many remote segments `topic verify` checks per request. With this number, a request finishes within the client's
+timeout, even if each call to the object store takes a second.
 """
 
 

@@ -1,8 +1,8 @@
 """AddPartitionsToTxn (API key 24), versions 0-5: adds partitions to a transaction before they are written to.
 
 Up to version 3, a producer sends the request for one transaction. From version 4, brokers send the request for several
-transactions, either to add a partition on a producer's behalf or to verify that it was added (`verify_only`, KIP-890).
-If one partition is unknown, all partitions of that transaction get an error. Counterpart:
+transactions. A broker either adds a partition on a producer's behalf, or verifies that the partition was added
+(`verify_only`, KIP-890). If one partition is unknown, all partitions of that transaction get an error. Counterpart:
 KafkaApis.handleAddPartitionsToTxnRequest.
 """
 

@@ -2,8 +2,8 @@
 
 `broker.api.dispatch` handles unknown versions. From version 3, the client sends its software name and version, which
 are validated (KIP-511). Before version 4, features with a minimum level of 0 are omitted, because those clients cannot
-parse them (KAFKA-17492). From version 5, a client may name the cluster and broker that it expects, and bootstraps again
-if it has reached a different cluster or broker.
+parse them (KAFKA-17492). From version 5, a client may name the cluster and broker that it expects. The client
+bootstraps again if it has reached a different cluster or broker.
 """
 
 from __future__ import annotations

@@ -141,8 +141,8 @@ def _split_resources(
 ) -> Generator[None, None, tuple[dict[int, ApiError | None], list[R]]]:
     """Runs `handle_locally` on each resource, and splits the resources by the outcome.
 
-    Returns a dict and a list. The dict has the resources that are finished: it maps each one's index in the request to
-    an error, or to None for success. The list has the resources that must go to the controller.
+    Returns a dict and a list. The dict has the resources that are finished. Its keys are their indexes in the request,
+    and each value is an error, or None for success. The list has the resources that must go to the controller.
     """
     counts = Counter((resource.resource_type, resource.resource_name) for resource in resources)
     finished: dict[int, ApiError | None] = {}

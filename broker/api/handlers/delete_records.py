@@ -165,8 +165,7 @@ def _finish(
 def _audit(made: list[_Deletion], context: RequestContext) -> None:
     """Writes the deletions to the audit log, without waiting for the followers.
 
-    The entry is needed even if the request later times out while waiting for the followers, because the leader has
-    already deleted the records.
+    The leader has already deleted the records. So the entry is needed even if the wait for the followers times out.
     """
     by_topic: dict[str, dict[int, int]] = {}
     for each in made:

@@ -1,8 +1,8 @@
 """DescribeClientQuotas (API key 48), versions 0-1: the quotas of the entities that a filter matches.
 
 Each component of the filter names an entity type, and matches an exact name, the default entity, or any entity of that
-type. A strict filter excludes entities that also have a type which the filter does not name. Counterpart:
-ClientQuotasImage.describe (KIP-546).
+type. A strict filter excludes entities that have any additional type. For example, a strict filter for a user excludes
+the entities that combine that user with a client id. Counterpart: ClientQuotasImage.describe (KIP-546).
 """
 
 from __future__ import annotations

@@ -151,8 +151,11 @@ def _is_allowed_alone(resource: Resource, status: Status[Any] | None, context: A
 
     A node status is a private DescribeConfigs key that reports the node's state.
 
-    The result is True if the request asks for only this status, the status needs only Describe on the cluster, and the
-    sender has that permission.
+    The result is True if all three hold:
+
+    - The request asks for only this status.
+    - The status needs only Describe on the cluster.
+    - The sender has that permission.
     """
     if status is None or status.access is not Access.DESCRIBE or not _is_one_broker(resource):
         return False

@@ -2,7 +2,7 @@
 come directly.
 
 Only forwardable APIs are accepted. If the inner response says that this controller is not active, the envelope itself
-fails with NOT_CONTROLLER, so that the broker retries at the active controller. Counterpart:
+fails with NOT_CONTROLLER. The broker then retries at the active controller. Counterpart:
 EnvelopeUtils.handleEnvelopeRequest, RequestChannel.Request.shouldReturnNotController (KIP-590).
 """
 

@@ -58,8 +58,8 @@ if the fetch may still wait for data, and False if it has already waited.
 def try_fetch(handle: Handle, read: Read, frame: Frame, context: RequestContext) -> Result:
     """Serves a Fetch request on the fast path, or returns None if the request needs the general path.
 
-    A fetch may turn out to need the general path when it is too late to return None, for example after it has waited
-    for data. It then continues through one of two callbacks:
+    A fetch may turn out to need the general path only later, for example after waiting for data. By then it is too late
+    to return None, so the fetch continues through one of two callbacks:
 
     - `handle` runs the whole request on the general path.
     - `read` only reads the partitions on the general path. It is used if the fetch session has already been updated.

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 FLEXIBLE_VERSION: Final = 12
 TOPIC_ID_VERSION: Final = 13
 READ_AT_ONCE: Final = 200
-"""The maximum number of partitions that a fetch reads in one iteration of the event loop."""
+"""The maximum number of partitions that a fetch reads in one event loop iteration."""
 
 Result: TypeAlias = "HandlerResult | Parts"
 

@@ -38,9 +38,9 @@ def limit_to_link(max_bytes: int, min_bytes: int, context: RequestContext) -> in
 class RoundRobinFetchContext(FetchContext):
     """A context for sessionless fetches that rotates the order in which partitions are read, as a fetch session does.
 
-    A consumer without a session may list its partitions in the same order in every fetch, because it expects the
-    response to have room for all of them. But this broker limits the response size for distant consumers. The first
-    partitions could then fill every response, and the last ones would never be read.
+    A consumer without a session may list its partitions in the same order in every fetch. It expects the response to
+    have room for all of them. But this broker limits the response size for distant consumers. The first partitions
+    could then fill every response, and the last ones would never be read.
 
     So this context first reads the partitions that have waited longest to be served. The response still lists the
     partitions in the order of the request.

@@ -40,7 +40,7 @@ general path reads it in slices.
 
 _KEY: Final = itemgetter(0)
 _SIZE: Final = 5
-"""The index of the item in a `Fetched` tuple that holds the size of the records in bytes."""
+"""The index at which a `Fetched` tuple holds the records' size in bytes."""
 
 Handle = Callable[[FetchRequest, RequestContext], HandlerResult]
 

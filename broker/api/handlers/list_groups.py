@@ -1,9 +1,9 @@
 """ListGroups (API key 16), versions 0-5: the groups that this broker coordinates (KIP-518, KIP-848).
 
 Without Describe on the cluster, a client sees only the groups that it may describe. With private tagged fields, a
-client can also ask how long each group's oldest unread record has waited, or which groups have let records wait too
-long. Such a request needs the same ACLs as OffsetFetch. Brokers use another tagged field to pass data to each other's
-lag monitoring (`broker/lag/`).
+client can also ask for the age of each group's oldest unread record. It can also ask which groups have let records wait
+too long. Such a request needs the same ACLs as OffsetFetch. Brokers use another tagged field to pass data to each
+other's lag monitoring (`broker/lag/`).
 """
 
 from __future__ import annotations

@@ -228,11 +228,14 @@ class _Removal:
                 yield place
 
     def _are_gone(self, place: OffsetKey) -> set[bool]:
-        """Checks which of a group's offsets in one partition belong to a deleted topic.
+        """Checks whether a group's offsets in one partition belong to a deleted topic.
 
-        There may be several offsets: the committed one, and those pending in transactions. The result is {True} if all
-        belong to a deleted topic, {False} if none do, and {True, False} if only some do. It is empty if there are no
-        offsets.
+        There may be several offsets: the committed one, and those pending in transactions. The result is:
+
+        - {True} if all of them belong to a deleted topic;
+        - {False} if none do;
+        - {True, False} if only some do;
+        - empty if there are no offsets.
         """
         return {
             offset.record_offset < self._end_offset and offset.topic_id in self._ids[place.topic]

@@ -20,7 +20,7 @@ from protocol.messages.describe_groups import DescribeGroupsResponse
 from protocol.schema import Message
 
 MEMBER_EPOCH_VERSION: Final = 9
-"""The first version of OffsetCommit that members of the newer protocols may use."""
+"""The lowest OffsetCommit version that a member may use if its group has one of the newer protocols."""
 STREAMS_RECORD_TYPES: Final = frozenset({17, 19, 20, 21, 22, 23})
 """The types of the StreamsGroup*Key classes, which are imported only when a streams group exists."""
 
@@ -140,7 +140,7 @@ class GroupManager(Protocol):
         """The record types whose values `replay` needs.
 
         Values of other types are not decoded. For a record of another type, `replay` gets the key in place of the
-        value, because a value of None would mean a tombstone.
+        value. None cannot be used for this, because it means a tombstone.
         """
         ...
 

@@ -9,12 +9,12 @@ committed offset, which can skip records. So not every group rebalances. The fir
 1. A cooperative group never rebalances, because its members would keep their positions anyway.
 2. A group that subscribes to a missing topic does not rebalance, because some clients would assign no partitions.
 3. A group of only Java, librdkafka or franz-go consumers corrects its own positions, and normally does not rebalance.
-   It does rebalance if it has an offset in every partition and none of them has a leader epoch. Without epochs, the
+   It does rebalance if it has an offset in every partition, but no offset has a leader epoch. Without epochs, the
    coordinator needs a new generation to tell whether a commit is a position from before the loss.
 4. A group that has committed in every partition rebalances at once.
 5. Any other group rebalances only if it has provably read lost records: a committed offset is beyond the log's new end.
-   Before the rebalance, the coordinator commits the start offset of the empty partitions, and gives the group time to
-   commit in the others (uncommitted_partitions.py).
+   Before the rebalance, the coordinator commits the start offset in each empty partition. It also gives the group time
+   to commit in the other partitions (uncommitted_partitions.py).
 """
 
 from __future__ import annotations
@@ -85,10 +85,10 @@ class LossRebalances:
         return old if old is not None and old.group is self._classic.groups.get(group_id) else None
 
     def is_ending(self, group_id: str, generation: int | None, loss: Loss) -> bool:
-        """Whether `generation` is ended by a rebalance that the coordinator has scheduled because of `loss`.
+        """Whether the coordinator has scheduled a rebalance to end `generation` because of `loss`.
 
-        `loss` is the event in which a partition's log lost its last records. The result is True for the generation in
-        which the rebalance was scheduled and for earlier ones, even after the rebalance. If `generation` is None, the
+        `loss` is the event in which a partition's log lost its last records. The result is True for every generation up
+        to the one in which the rebalance was scheduled. It stays True after the rebalance. If `generation` is None, the
         group's current generation is checked.
         """
         old = self._find(group_id)
@@ -148,8 +148,11 @@ class LossRebalances:
     def _check(self, group_id: str, now_ms: int) -> CoordinatorResult[None]:
         """Takes the next step towards a group's pending rebalance.
 
-        The steps are, in order: commit the start offset of each empty partition that has no offset, wait for the group
-        to commit in the other partitions, and start the rebalance.
+        The steps are:
+
+        1. Commit the start offset in each empty partition that has no committed offset.
+        2. Wait for the group to commit in the other partitions.
+        3. Start the rebalance.
         """
         old = self._find(group_id)
         if old is None or old.id != old.group.generation_id or now_ms >= self._losses.latest_ms + RECENT_MS:

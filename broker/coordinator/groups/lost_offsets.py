@@ -3,9 +3,9 @@
 For example, a group has committed offset 100, and a power failure shortens the log to 90. New records get the offsets
 from 90 on, so the group has to continue at 90. `broker/metadata/losses.py` announces such losses.
 
-Stored offsets: an offset is from before a loss if its commit time is not later than the time of the loss. To make that
-reliable, a commit after a loss is always given a later time than the loss, even if the clock is behind. A background
-sweep stores the corrected offsets. Until the sweep has finished, offsets are also corrected whenever they are read.
+Stored offsets: an offset is from before a loss if its commit time is not later than the time of the loss. This must
+work even if the clock is behind. So a commit after a loss always gets a later time than the loss. A background sweep
+stores the corrected offsets. Until the sweep has finished, offsets are also corrected whenever they are read.
 
 Incoming commits: a consumer that keeps running through the loss still has position 100 in memory, and may commit it
 later. So commits are checked for one day after the loss. An old position is recognized by its old leader epoch. Many
@@ -266,7 +266,7 @@ class LostOffsets:
             self.losses.report(Adjustment.OFFSET, _describe(key, offset, loss.end_offset))
 
     def _predates(self, group_id: str, generation: int, loss: Loss) -> bool:
-        """Whether the group is still in `generation`, and was already in it when the log lost records (`loss`)."""
+        """Whether the group has been in `generation` ever since before the log lost records (`loss`)."""
         group = self._classic.groups.get(group_id)
         if group is None or generation != group.generation_id:
             return False

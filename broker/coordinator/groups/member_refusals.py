@@ -70,7 +70,7 @@ class _MemberRequest(Protocol):
 
 
 class Applicant(msgspec.Struct, frozen=True, gc=False):
-    """The sender of a request to a group, with those of its settings that could make the group reject it."""
+    """A client that sends a request to a group, with the client settings that could cause a rejection."""
 
     client: ClientInfo | None
     group_id: str
@@ -137,7 +137,7 @@ class MemberRefusals:
                 self._table.forget(key)
 
     def on_error(self, applicant: Applicant, error: ApiError) -> None:
-        """Records and logs that a group rejected a member, if the cause is a setting that has to change."""
+        """Records and logs a group's rejection of a member, if a setting has to change to fix it."""
         group = self._find_group(applicant.group_id)
         if (found := self._find_cause(applicant, error, group)) is None:
             return

@@ -1,18 +1,21 @@
-"""Commits offset 0 in the partitions that are added to a topic, for the running groups that read that topic.
+"""Commits offset 0 in a topic's new partitions, on behalf of the running groups that read the topic.
 
 Consumers find a new partition up to minutes after producers do. Without a committed offset they begin at
 `auto.offset.reset`, by default the end, and skip all records until then. This happens in Apache Kafka (KAFKA-20539).
 
-A group gets these commits on two conditions: its members subscribe to the topic when the partitions are added, and it
-has committed in that topic before. Without the second condition, a group that never commits would return to offset 0 at
-every restart. An offset that the group has committed itself is never replaced, even while it is pending in a
-transaction.
+A group gets these commits on two conditions:
+
+1. Its members are subscribed to the topic when the partitions are added.
+2. It has committed in that topic before.
+
+Without the second condition, a group that never commits would return to offset 0 at every restart. An offset that the
+group has committed itself is never replaced, even while it is pending in a transaction.
 
 The commits are written in the background. If an OffsetFetch arrives first, the commits for its partitions are written
 immediately, so no member finds them missing. Two cases need special handling:
 
-- The coordinator moves while the topic grows. The new coordinator writes the commits if it has seen the topic grow
-  (topic_growth.py) and the group has not been assigned any of the new partitions.
+- The coordinator moves while the topic grows. The new coordinator writes the commits if both hold: it has seen the
+  topic grow (topic_growth.py), and none of the new partitions is assigned to the group yet.
 - A member learns of a partition from another broker before the coordinator does. The member's OffsetFetch returns 0.
   The commit is written once the coordinator's metadata has the partition.
 """

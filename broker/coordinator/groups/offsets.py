@@ -183,7 +183,7 @@ class OffsetStore:
 
 
 def is_valid_for(stored: Uuid, topic_id: Uuid | None) -> bool:
-    """Whether a committed offset belongs to the current topic, and not to a deleted topic of the same name.
+    """Whether a committed offset belongs to the current topic rather than a deleted topic with the same name.
 
     `stored` is the topic id that was stored with the offset. `topic_id` is the current topic's id, or None if the topic
     does not exist. Older releases stored no id, and their offsets always match.

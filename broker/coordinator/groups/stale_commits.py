@@ -4,22 +4,23 @@ For example, a member is at offset 100 when its topic is deleted and recreated. 
 OffsetCommit has no topic id, so the commit does not say which of the two topics it means. Apache Kafka stores the
 offset, and the group skips the first 100 records of the new topic.
 
-Members take their positions when a generation (or epoch) of their group begins. So if a subscribed topic is deleted
-during a generation, every commit of that generation for the topic's name is *stale*. The coordinator does three things:
+Members take their positions when a generation (or epoch) of their group begins. Suppose that a subscribed topic is
+deleted during a generation. Whatever that generation then commits under the topic's name is *stale*. The coordinator
+does three things:
 
 1. It stores the start offset of the new topic in place of a stale offset. If it stored nothing, a member with
    `auto.offset.reset=latest` would skip records at its next rebalance.
 2. It ends the generation with a rebalance, once all the deleted topics exist again. It must wait for that, because
    kafka-go and Sarama cannot complete a rebalance while a subscribed topic is missing. They would stop reading their
    other topics too.
-3. It answers OffsetFetch with 0 if the group has no offset in the new topic, because a member may not have committed
+3. It answers OffsetFetch with 0 if the group has no offset in the new topic. This covers a member that did not commit
    before the rebalance. Only the first generation that reads the new topic gets this answer. The 0 is not stored, or a
    group that never commits would return to 0 at every restart.
 
 Current versions of Java, librdkafka and franz-go find the start of the new topic by themselves. Their groups skip the
-rebalance if it would reset their positions in other topics, unless the new topic has more partitions than the deleted
-one (see `_keeps_positions`). The generation then continues, and a commit's leader epoch shows whether the commit is
-stale.
+rebalance if it would reset their positions in other topics (see `_keeps_positions`). But they never skip it if the new
+topic has more partitions than the deleted one. Without the rebalance, the generation continues, and a commit's leader
+epoch shows whether the commit is stale.
 """
 
 from __future__ import annotations
@@ -58,8 +59,8 @@ if TYPE_CHECKING:
 
 TOPICS_PER_GROUP_MAX: Final = 1000
 DEFAULT_START_MS: Final = 60_000
-"""For how long after a topic is deleted OffsetFetch returns 0, instead of "no offset", for the partitions of a new
-topic with the same name.
+"""How long OffsetFetch returns 0 instead of "no offset" for a recreated topic's partitions. The time counts from the
+old topic's deletion.
 
 The time is limited, because monitoring tools mistake the 0 for a real commit.
 """
@@ -86,7 +87,9 @@ class _Deletions:
     then.
     """
     has_commits: bool = False
-    """Whether the group had offsets when its topic was deleted, or committed offsets before the topic was recreated."""
+    """Whether either holds: the group had offsets when its topic was deleted, or it committed some before the topic was
+    recreated.
+    """
     has_new_partitions: bool = False
     """Whether a recreated topic has partitions that the group's assignment lacks.
 

@@ -1,7 +1,7 @@
 """Finds the partitions that were added to existing topics, by comparing each metadata image with the previous one.
 
-The metadata does not say when a partition was created. So a broker knows that a partition is new only if it was running
-when the topic grew, and only until it restarts.
+The metadata does not say when a partition was created. So only a broker that was running when the topic grew knows
+which partitions are new. The broker forgets this when it restarts.
 """
 
 from __future__ import annotations

@@ -71,7 +71,7 @@ class UncommittedPartitions:
         }
 
     def look_up(self, missing: dict[TopicPartition, Uuid]) -> EmptyLookup:
-        """Asks the leaders of these partitions which of them are empty."""
+        """Finds out which of these partitions are empty, by asking their leaders."""
         return EmptyLookup(missing, self._find_empty(missing))
 
     def commit_empty(

@@ -41,12 +41,12 @@ logger = logging.getLogger(__name__)
 
 
 class CoordinatorRuntime(Generic[S]):
-    """The runtime of a coordinator: it holds a shard for each partition of one internal topic that this node leads.
+    """A coordinator's runtime for one internal topic. It holds a shard for each partition that this node leads.
 
-    One runtime serves any kind of shard: groups on `__consumer_offsets`, transactions on `__transaction_state`, and
-    so on. It passes operations to shards by partition, and loads and unloads shards as leadership comes and goes.
-    The life of one shard is in shard_context.py. Everything runs on the event loop, and nothing blocks. Kafka's
-    counterpart: CoordinatorRuntime.
+    One runtime serves any kind of shard: groups on `__consumer_offsets`, transactions on `__transaction_state`, and so
+    on. It passes each operation to the shard of the right partition. It loads a shard when this node becomes the
+    partition's leader, and unloads the shard when the node loses leadership. The life of one shard is in
+    shard_context.py. Everything runs on the event loop, and nothing blocks. Kafka's counterpart: CoordinatorRuntime.
     """
 
     def __init__(

@@ -97,8 +97,8 @@ class LatestRecords:
         """Scans batches, and keeps the latest record of each key. Records before `next_offset` are skipped.
 
         At least the first batch is scanned, but not necessarily all. Returns the number of bytes scanned, the offset at
-        which to continue, and the number of records seen. Raises DecodeError for a damaged batch, and for a record
-        without a key.
+        which to continue, and the number of records seen. Raises DecodeError if a batch is damaged or a record has no
+        key.
         """
         if IS_COMPILED:
             taken = _native.latest_records(

@@ -1,7 +1,7 @@
-"""Metadata publishers that notify the coordinators of leader changes in their internal topics, and of deleted topics.
+"""Metadata publishers that tell the coordinators about deleted topics and about new leaders in their internal topics.
 
-The order of the publishers matters. `ResignationPublisher` runs before the replica manager gets a metadata change, so
-that pending requests fail before the log can be truncated or follow another leader. `ElectionPublisher` runs after the
+The order of the publishers matters. `ResignationPublisher` runs before the replica manager gets a metadata change. That
+way, pending requests fail before the log can be truncated or follow another leader. `ElectionPublisher` runs after the
 replica manager, so that this broker already leads the log from which a shard is loaded. Counterpart:
 BrokerMetadataPublisher.updateCoordinator.
 """

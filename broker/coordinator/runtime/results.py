@@ -51,7 +51,7 @@ def concat_results(outcomes: Sequence[ResultOrFuture[list[T]]]) -> ResultOrFutur
 
 
 def map_result(outcome: ResultOrFuture[T], make: Callable[[T], R]) -> ResultOrFuture[R]:
-    """Applies `make` to a value now, or to a future's result when it is ready."""
+    """Applies `make` to `outcome`. If `outcome` is a future, `make` gets its result once that is ready."""
     return then(outcome, make) if isinstance(outcome, asyncio.Future) else make(outcome)
 
 

@@ -3,9 +3,9 @@ internal topic.
 
 A shard is event-sourced. An operation reads the shard's state and returns a CoordinatorResult: the records to append, a
 reply, and the reply's dependencies. The runtime appends the records and then replays them. *Hard* state changes only in
-`replay` (or its equivalent in `EncodedRecords`), so a shard that is rebuilt from the log equals the one that wrote it.
-If the log is compacted, the last record of each key must be enough to rebuild the shard. *Soft* state (parked requests,
-sessions, timers, a rebalance in progress) may change in operations, and is lost with leadership.
+`replay` (or its equivalent in `EncodedRecords`). So a shard that is rebuilt from the log equals the shard that wrote
+the log. If the log is compacted, the last record of each key must be enough to rebuild the shard. *Soft* state (parked
+requests, sessions, timers, a rebalance in progress) may change in operations, and is lost with leadership.
 
 Shards are pure. They get the time as `now_ms`, and use the timers and callbacks that they are given. Kafka's
 counterparts: CoordinatorShard, CoordinatorResult, CoordinatorPlayback.

@@ -31,8 +31,9 @@ class AlarmClock(Protocol):
 class LoopAlarms:
     """Schedules callbacks on the running event loop, at deadlines that are measured by the node's clock.
 
-    Thousands of callbacks may be due at once, for example for all members of a group, or in all shards after topics are
-    deleted. Running them together would block the event loop, so they are spread over several loop iterations.
+    Thousands of callbacks may be due at once: for example, one for each member of a group, or those of all shards after
+    topics are deleted. Running them together would block the event loop, so they are spread over several loop
+    iterations.
     """
 
     def __init__(self, clock: Clock) -> None:

@@ -29,8 +29,8 @@ from protocol.schema import Message
 class _MessageFormat(NamedTuple):
     api_key: int
     name: str
-    """The prefix of the names of the API's per-topic classes, which end in "Data" for requests and "Result" for
-    responses.
+    """The name prefix of the API's per-topic classes. For example, "ReadState" stands for `ReadStateData` in requests
+    and `ReadStateResult` in responses.
     """
     response_fields: tuple[str, ...] = ()
     """The numeric fields of `StateResult` that the API's response carries."""

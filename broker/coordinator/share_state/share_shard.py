@@ -97,11 +97,11 @@ class LogPruner:
 
     @property
     def _records_max(self) -> int:
-        """The number of new records after which the obsolete records of the shard's log are deleted.
+        """How many new records the shard's log must get before its obsolete records are deleted.
 
         This is the configured number or four times the number of share partitions, whichever is greater. Before each
-        deletion, every share partition may get a new snapshot. If the number were fixed, the log of a shard with many
-        share partitions would consist mostly of those snapshots.
+        deletion, every share partition may get a new snapshot. If the number were fixed, those snapshots would fill
+        most of the log in a shard with many share partitions.
         """
         return max(self._settings.records_between_prunings, 4 * len(self._states))
 

@@ -1,13 +1,13 @@
-"""Asks transaction coordinators to verify that partitions are part of a transaction, or to add them.
+"""Asks transaction coordinators to add partitions to a transaction, or only to verify that they were added.
 
 A partition's leader asks before a producer's first append to the partition in a transaction (KIP-890). For newer
 clients, the coordinator is asked to add the partition. Older clients add it themselves, so for them the coordinator
 only verifies. The coordinator is the leader of the `__transaction_state` partition that the transactional id hashes to.
 
 At most one request is in flight to each remote broker. Calls that arrive meanwhile are queued, and sent together in the
-next request. That request can have only one entry per transactional id. If a call arrives while another call for the
-same id is queued, the producer has given up on the queued one, so the new call replaces it. But if the queued call has
-a newer producer epoch, the new call fails instead.
+next request. That request can have only one entry per transactional id. A call may arrive while another call for the
+same id is queued. The producer has then given up on the queued call, so the new call replaces it. But if the queued
+call has a newer producer epoch, the new call fails instead.
 
 If the coordinator does not respond, the call fails with NETWORK_EXCEPTION, which makes the producer retry. Counterpart:
 AddPartitionsToTxnManager.
@@ -94,8 +94,9 @@ class AddPartitionsToTxnManager:
         self._connect = connect
         self.local = local
         self.failures = 0
-        """The number of partitions whose verification failed, either because they were not in the transaction or
-        because the coordinator gave no answer."""
+        """The number of partitions whose verification failed. Either the partition was not in the transaction, or the
+        coordinator gave no answer.
+        """
         self._brokers: dict[int, _BrokerQueue] = {}
         self._is_closed = False
 

@@ -89,7 +89,7 @@ def _may_be(transaction: Transaction, expected: ProducerIdAndEpoch) -> bool:
 
 
 def _is_next(transaction: Transaction, producer: ProducerIdAndEpoch) -> bool:
-    """Whether the current transaction is still being completed, and `producer` is the next transaction's id and epoch.
+    """Whether `producer` has the next transaction's id and epoch while the current transaction is still completing.
 
     A request with that identity has to wait until the markers are written. The next transaction uses the next epoch, or
     a new producer id if the old id has run out of epochs.

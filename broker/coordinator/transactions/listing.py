@@ -14,7 +14,7 @@ from broker.coordinator.transactions.transaction import (
 
 
 class ListFilter(NamedTuple):
-    """The filters of a ListTransactions request, all of which must match.
+    """The filters of a ListTransactions request. A transaction is listed only if it matches every filter.
 
     A filter that is None is not applied. Neither is a negative `duration_ms`.
     """

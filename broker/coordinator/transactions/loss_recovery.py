@@ -8,8 +8,8 @@ recovers as follows:
 
 - It *retires* every producer id from before the loss. That is, it gives the id the highest possible epoch, which fences
   the producer. The next producer gets a new id, and so cannot commit old records by accident.
-- It sends no markers for a retired id. A marker ends whichever transaction of the producer is open in a partition, and
-  that may be a newer transaction than the one that the shard remembers.
+- It sends no markers for a retired id. A marker ends whichever transaction the producer has open in a partition. That
+  transaction may be newer than the one that the shard remembers.
 - Instead, each partition's leader asks the coordinator how to end its open transactions (open_transactions.py). For
   each producer, the shard stores a `Commit` that says which records the last commit included. An open transaction is
   committed only if that `Commit` covers it.
@@ -124,8 +124,8 @@ class LossRecovery:
     def find_outcomes(self, asked: Sequence[tuple[OpenTransaction, int | None]]) -> list[Outcome]:
         """Returns how a partition leader should end each of its open transactions.
 
-        `asked` pairs each transaction with the leader epoch in which its partition lost records, or with None if the
-        partition lost none.
+        `asked` pairs each transaction with the leader epoch in which its partition lost records. The epoch is None if
+        the partition lost no records.
         """
         transactions = self._transactions.values()
         owners = {each.last_commit.producer_id: each for each in transactions if each.last_commit is not None}

@@ -1,7 +1,7 @@
 """Ends the transactions that remain open in this broker's partitions because a log has lost records.
 
-A transaction can stay open forever if its partition has lost the marker, or if its coordinator has lost the record of
-the transaction. So the partition's leader asks the coordinator how to end the transaction (loss_recovery.py).
+A transaction can stay open forever in two cases: its partition has lost the marker, or its coordinator has lost the
+transaction's record. So the partition's leader asks the coordinator how to end the transaction (loss_recovery.py).
 
 The leader cannot tell which coordinator to ask. That depends on the transactional id, and the partition's log has only
 the producer id. So the leader asks all coordinator shards. If every shard replies that it does not know the producer

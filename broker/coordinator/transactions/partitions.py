@@ -37,8 +37,11 @@ class Partitions(Protocol):
         ...
 
     def is_synced_and_replicated(self, partition: TopicPartition) -> bool:
-        """Whether this broker leads the partition, the partition has followers, and all committed records are
-        on disk.
+        """Whether all three hold:
+
+        - This broker leads the partition.
+        - The partition has followers.
+        - All committed records are on disk.
         """
         ...
 

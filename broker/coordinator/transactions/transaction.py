@@ -8,8 +8,10 @@
 
 A Transaction is immutable. Each change is a function that returns the next state, and that state takes effect only once
 it is in the log. So a change whose record could not be appended has no effect. Counterpart: TransactionMetadata,
-TransactionState, TxnTransitMetadata (KIP-98, KIP-360, KIP-890). Two of Kafka's states are not needed here:
-PrepareEpochFence, which clients never see, and Dead, which only means that the id's record is being removed.
+TransactionState, TxnTransitMetadata (KIP-98, KIP-360, KIP-890).
+
+Two of Kafka's states are not needed here. Clients never see PrepareEpochFence, and Dead only means that the id's record
+is being removed.
 """
 
 from __future__ import annotations
@@ -49,7 +51,7 @@ class TransactionState(IntEnum):
     def __init__(self, _: int) -> None:
         # These are attributes, because every transaction reads them some twenty times.
         self.is_prepared = self.name.startswith("PREPARE")
-        """Whether the end of the transaction is decided, and its markers are being written."""
+        """Whether the transaction's markers are being written, after the decision to commit or abort."""
         self.is_at_rest = self.name == "EMPTY" or self.name.startswith("COMPLETE")
         """Whether no transaction is in progress in this state."""
 
@@ -74,8 +76,9 @@ class Transaction(msgspec.Struct, frozen=True, kw_only=True):
 
     `last_epoch` is the producer's previous epoch, kept so that the producer can retry the request that bumped the epoch
     (KIP-360). It is -1 if no such retry is allowed. It is written to the log from transaction.version 1 on.
-    `next_producer_id` is the id that the producer gets when the transaction completes, if its current id has run out of
-    epochs.
+
+    `next_producer_id` is used if the producer's current id has run out of epochs. The producer gets this new id when
+    the transaction completes.
     """
 
     transactional_id: str

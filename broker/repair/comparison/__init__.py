@@ -21,8 +21,8 @@ committed offset, so a missing record is never reported as a difference. Nothing
 A follower that rejoins its leader is compared without waiting for a scrub, starting with the last batch that it had
 before. docs/internals/repair.md lists what is not compared.
 
-When replicas differ, the operator chooses whose records to keep. Until then, both versions must survive, so all code
-that could destroy either one first asks `ReplicaManager.find_difference`. The only exceptions are truncation and the
+When replicas differ, the operator chooses whose records to keep. Until then, both versions must survive. So any code
+that could destroy a version first asks `ReplicaManager.find_difference`. The only exceptions are truncation and the
 topic's own retention. `commands/clusters/operations/replica_copies.py` carries out the choice, and
 `broker/backup/choices.py` applies it to the backup.
 

@@ -1,5 +1,5 @@
-"""Stores the offsets at which this broker's replicas are proven to differ from other replicas, and rechecks each such
-*difference* until it is resolved.
+"""Stores the offsets at which this broker's replicas are proven to differ from other replicas. Each such *difference*
+is checked again until it is resolved.
 
 Only one offset is stored per partition, although later offsets may differ too. So a difference is resolved in two
 steps:
@@ -8,9 +8,9 @@ steps:
 2. The rest of the log is compared with every other replica, and matches too. This step waits for replicas that are down
    or out of sync.
 
-A record that cannot be read does not count as a match. So a difference stays unresolved while a broker that has one of
-the differing records is down. It also stays unresolved while retention has removed the offset from some replicas, but
-not from all.
+A record that cannot be read does not count as a match. So a difference stays unresolved while a broker with one of the
+differing records is down. It also stays unresolved while retention has removed the offset from some replicas, but not
+from all.
 """
 
 from __future__ import annotations
@@ -133,8 +133,10 @@ class Differences:
         """Returns a copy of `results` in which some answers are replaced with `RemovedRecord`. `results` has this
         broker's answer to each of the `queries`.
 
-        An answer is replaced if this broker's record at the queried offset was known to differ from another replica's,
-        and retention or compaction has since removed that record.
+        An answer is replaced if both hold:
+
+        - This broker's record at the queried offset was known to differ from another replica's.
+        - Retention or compaction has since removed that record.
         """
         find = self._manager.find_by_id
         return [
@@ -148,8 +150,8 @@ class Differences:
         """Records that this replica's log has been replaced with a copy of the leader's.
 
         If the old log was known to differ from another replica, this starts comparing the new log with all other
-        replicas, from the differing offset on. The difference is resolved only if that comparison finds no other
-        differing record.
+        replicas. The comparison begins at the differing offset. The difference is resolved only if that comparison
+        finds no other differing record.
         """
         async with self._lock:
             replica = self._manager.find_by_id(topic_id, partition)
@@ -251,8 +253,10 @@ class Differences:
         return self._new(replica, first.offset, {self._own_id: first.own_hash, **others})
 
     async def _check(self, due: Mapping[Replica, Difference]) -> None:
-        """Checks whether replicas that had different records still have them. For each difference in `due`, this reads
-        the record at the differing offset from all replicas, and updates the stored hashes of those records.
+        """Checks whether replicas that had different records still have them.
+
+        For each difference in `due`, this reads the record at the differing offset from all replicas. It then updates
+        the stored hashes of those records.
 
         If the records now match, later records may still differ. So this starts comparing the rest of the log, and the
         difference counts as resolved only after that comparison.
@@ -370,8 +374,8 @@ def _find_rest(replica: Replica, ending: Difference, broker_id: int) -> range:
     """Returns the offsets of this replica that must still be compared with the replica on broker `broker_id`.
 
     `ending` describes an offset at which the replicas used to differ, and now match. That difference is resolved once
-    the rest of the log matches too. The range is empty if the comparison with that broker is complete, or if the broker
-    got its replica after the comparison began.
+    the rest of the log matches too. The range is empty in two cases: the comparison with that broker is complete, or
+    the broker got its replica after the comparison began.
     """
     if ending.search_end is None or broker_id not in ending.search_offsets:
         return range(0)

@@ -96,8 +96,9 @@ class Bounds(msgspec.Struct, frozen=True, array_like=True, tag="bounds", gc=Fals
 
 
 class RemovedRecord(msgspec.Struct, frozen=True, array_like=True, tag="removed", gc=False):
-    """The answer to a comparison query for a record that retention or compaction has removed, if that record was known
-    to differ from another replica's.
+    """The answer to a comparison query for a record that retention or compaction has removed.
+
+    This answer is given only if the record was known to differ from another replica's.
     """
 
 

@@ -42,9 +42,9 @@ class DigestComparison(NamedTuple):
 def find_comparable_end(replica: ReplicaFacts, leader_epoch: int, committed_end: int) -> int | None:
     """Returns the offset up to which a replica must have the same records as the leader of `leader_epoch`.
 
-    - If the replica is that leader, or a follower that has fetched from it without diverging, all its committed records
-      must match. A follower learns the high watermark late, so the result may be as high as `committed_end`, the high
-      watermark that the caller knows.
+    - If the replica is that leader, all its committed records must match. The same goes for a follower that has fetched
+      from that leader without diverging. A follower learns the high watermark late. So the result may be as high as
+      `committed_end`, the high watermark that the caller knows.
     - Otherwise, if the replica is in the ISR, the records below its own high watermark must match.
     - If the replica is outside the ISR, or in another leader epoch, the result is None. After an unclean election or a
       data loss, even its committed records may differ from the leader's.
@@ -138,8 +138,8 @@ def _lacks_offset(result: Result, offset: int) -> bool:
 
 
 def is_difference(hashes: Mapping[int, int], own_id: int) -> bool:
-    """Whether the brokers have different records, and this broker has one of them. `hashes` maps each broker id to the
-    hash of its record.
+    """Whether this broker's record differs from that of another broker. `hashes` maps each broker id to the hash of its
+    record.
 
     A broker does not report a difference between two other brokers, because it could not check that difference again
     later.

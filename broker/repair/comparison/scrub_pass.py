@@ -216,7 +216,7 @@ class PassComparison:
             attempts += 1
 
     def _plan(self, scrubbed: ScrubbedLog, other: Result) -> Search:
-        """Compares the digests (checksums of offset ranges) of a local log with those of another broker's replica.
+        """Compares a local log with another broker's replica by their digests, which are checksums of offset ranges.
 
         Digests cannot show which record differs. So this returns a `Search`, which reads the doubtful ranges again on
         both brokers.

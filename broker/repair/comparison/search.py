@@ -16,8 +16,8 @@ from storage.damage.range_reader import RangeDigest, RangeRecords, UnreadableRan
 
 SMALL_RANGE_BYTES: Final = 16 << 10
 MISMATCHES_MAX: Final = 512
-"""The number of digest mismatches after which the comparison of two replicas gives up, unless it has found a differing
-record. Replicas that were compacted differently have mismatches everywhere, and those mismatches prove nothing.
+"""A comparison of two replicas gives up after this many digest mismatches, unless it has found a differing record.
+Replicas that were compacted differently have mismatches everywhere, and those mismatches prove nothing.
 """
 FIRST_STEP_BACK: Final = 64
 
@@ -45,8 +45,8 @@ class Search:
         self.omissions: set[Omission] = set()
         self.proof: Proof | None = None
         self._resume_offset: int | None = None
-        """The offset at which a later search must continue, if this one has stopped early because of `max_bytes` or a
-        temporary failure. Otherwise None.
+        """The offset at which a later search must continue. None unless this search has stopped early, because of
+        `max_bytes` or a temporary failure.
         """
 
     @property
@@ -77,7 +77,7 @@ class Search:
     def take(self, own: Result, other: Result) -> None:
         """Advances the search with this broker's and the other broker's results for `next_read`.
 
-        The offset range of `own` must not end after that of `other`.
+        The offset range in `own` must not end later than the range in `other`.
         """
         if isinstance(own, TryLater) or isinstance(other, TryLater):
             return

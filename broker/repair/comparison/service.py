@@ -116,9 +116,10 @@ class ComparisonService:
         self._retry_s = clock.monotonic() + delay_s
 
     def _choose_peer(self, replica: Replica) -> int | None:
-        """Returns the broker with which to compare a replica that has rejoined its partition, or None if there is none.
+        """Chooses a broker for the comparison after a replica has rejoined its partition. Returns None if there is
+        none.
 
-        That is the leader or, if this replica has become the leader, an in-sync follower.
+        Normally the leader is chosen. If this replica has become the leader, an in-sync follower is chosen.
         """
         state, own_id = replica.state, self._manager.fetchers.settings.broker_id
         if state.is_leader:

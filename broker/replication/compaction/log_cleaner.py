@@ -1,8 +1,8 @@
 """The log cleaner: decides which logs to compact, when, and with how many compactors.
 
 Every log.cleaner.backoff.ms, and after each compaction pass, the cleaner inspects the logs. If a compactor (a child
-process) is free, the cleaner starts a pass on the log with the highest dirty ratio. It then deletes old segments of
-compacted logs that also have the delete policy, or whose log start offset has advanced.
+process) is free, the cleaner starts a pass on the log with the highest dirty ratio. It then deletes old segments from
+two kinds of compacted logs: those that also have the delete policy, and those whose log start offset has advanced.
 
 Inspecting an unchanged log is almost free, because the result is cached until it expires or the log's segments or
 settings change. Disk access runs on executors. Compactors start on demand and exit after a minute without work.
@@ -10,7 +10,7 @@ settings change. Disk access runs on executors. Compactors start on demand and e
 Differences from Kafka:
 
 - A log without new records gets one more pass when its last tombstone has expired. The cleaner waits for the last
-  tombstone, not the first, so that a log which is compacted regularly needs no extra passes.
+  tombstone, not the first. That way, a regularly compacted log needs no extra passes.
 - A log whose pass fails is skipped for a while as uncleanable, and the cause is logged once. Kafka skips such a log
   until the broker restarts.
 
@@ -68,7 +68,9 @@ with each failure."""
 MAP_BYTES_MAX: Final = 2**31 - 1
 """The maximum size of one compactor's map from keys to offsets, as in Kafka."""
 IO_BUFFER_BYTES_MIN: Final = 16 * 1024
-"""The minimum size of the read buffer and of the write buffer. With less, every batch would need its own read."""
+"""The minimum size of each I/O buffer, one for reading and one for writing. With less, every batch would need its own
+read.
+"""
 
 
 class CleanerStats:

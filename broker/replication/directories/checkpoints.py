@@ -23,8 +23,8 @@ class CheckpointWriter:
         self._directories = directories
         self._run_in_order = run_in_order
         self._next: dict[str, Done | None] = {}
-        """The log directories whose checkpoints are being written. Each maps to the future of the write that will
-        follow, or to None if no further write has been requested.
+        """The log directories whose checkpoints are being written. Each value is the future of the directory's next
+        write, or None if no further write has been requested.
         """
 
     def write(self, log_dir: str, logs: Iterable[Log] = ()) -> Done:

@@ -96,7 +96,7 @@ class _Move:
         self.path = path
         self.future = future
         self.previous = previous
-        """The task of an earlier move of the same partition, which must finish its cleanup before this move starts."""
+        """The task of this partition's earlier move. That task must finish its cleanup before this move starts."""
         self.is_cancelled = False
         self.task: asyncio.Task[None] | None = None
 
@@ -343,7 +343,7 @@ class DirectoryMoves:
     def _finish(self, move: _Move, future: Log) -> asyncio.Future[bool]:
         """Ends a move: pauses appends, copies the last records, and replaces the log with the future log.
 
-        The result is an asyncio future. Its value is True if the move is complete, and False if this step must be
+        The result is an asyncio future. Its value is True if the move is complete. False means that this step must be
         retried, for example because too much is left to copy.
         """
         finished: asyncio.Future[bool] = asyncio.get_running_loop().create_future()

@@ -10,7 +10,7 @@ There are three special cases:
 - If syncs are slow, a round is spread over several threads, and the next round may start before this one ends. The disk
   then gets many syncs at once, and can combine them.
 - The logs of followers that are catching up get their own small rounds, one round at a time. After a broker start there
-  can be thousands of these logs, each with several files to sync, and producers must not wait behind them.
+  can be thousands of these logs, each with several files to sync. Producers must not wait behind them.
 """
 
 from __future__ import annotations
@@ -84,7 +84,7 @@ class Flusher:
         self._fast_path = SyncFastPath(executor, clock, SYNC_THREADS, self._on_result)
 
     def request(self, replica: Replica, up_to: int | None = None) -> None:
-        """Syncs the log up to `up_to`, or to its end, and then calls the replica's `on_sync`."""
+        """Syncs the log up to `up_to` (by default, its end), and then calls the replica's `on_sync`."""
         path = replica.log.log_dir
         queue = self._queues.get(path) or self._queues.setdefault(path, _DirectoryQueue(path))
         queue.waiting[replica] = None if replica in queue.waiting else up_to

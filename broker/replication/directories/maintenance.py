@@ -28,9 +28,7 @@ from storage.log import Log
 SLICE: Final = 128
 CHECKPOINT_SLICE: Final = 128
 SCAN_SLICE: Final = 1024
-"""The number of replicas to process per event loop iteration, for maintenance jobs that only read a few values of each
-replica.
-"""
+"""How many replicas a maintenance job processes per event loop iteration, if it only reads a few values from each."""
 UNSYNCED_BYTES_MAX: Final = 64 << 20
 """The most unsynced bytes that may remain in a log directory after each periodic sync (`SYNC_INTERVAL_S`). This keeps
 crash recovery short. Recovery cannot know whether unsynced bytes have reached the disk, so it writes them all again.

@@ -48,8 +48,7 @@ loop.
 """
 
 ReadWaits: TypeAlias = Callable[[], ThreadWaits]
-"""A function that returns the calling thread's counters of waits, which show whether a write waited for the disk or for
-a CPU.
+"""A function that returns the calling thread's wait counters. They show whether a write waited for the disk or a CPU.
 """
 
 
@@ -190,8 +189,8 @@ class DirectoryThread:
     def _do(self, works: tuple[_Work, ...]) -> tuple[list[WorkResult], float]:
         """Runs work items in order on the directory's thread. It stops early once STRETCH_S has passed.
 
-        Returns the results of the items that ran, and the duration of the last item that was slow because of the disk.
-        The duration is 0 if there was no such item.
+        Returns (results, duration). The results are those of the items that ran. The duration is that of the last item
+        that the disk slowed down, or 0 if there was no such item.
         """
         outcomes: list[WorkResult] = []
         slow_s = 0.0

@@ -33,8 +33,10 @@ class SyncFastPath:
         threads_max: int,
         on_result: Callable[[Replica, FlushJob, Exception | None, float], None],
     ) -> None:
-        """Creates the fast path. `on_result` is called after each sync with the replica, the job, the error if any, and
-        the duration including the wait for a thread.
+        """Creates the fast path.
+
+        After each sync, `on_result` is called with (replica, job, error or None, duration). The duration includes the
+        wait for a thread.
         """
         self._is_enabled = HAS_SYNC_POOL and isinstance(executor, ThreadExecutor)  # A simulation has no threads.
         self._threads_max = threads_max

@@ -95,8 +95,8 @@ class CopiedProducers:
     async def compare_with_leader(self, connection: LeaderConnection) -> None:
         """Sends DescribeProducers for the replicas that are due, and updates their producer state. Raises OSError.
 
-        The caller must not append to these logs meanwhile. A new batch could come from a producer that is too new to be
-        in the leader's response, and that producer would then be dropped as expired.
+        The caller must not append to these logs meanwhile. An appended batch could come from a producer that is too new
+        to be in the leader's response. That producer would then be dropped as expired.
         """
         due, self.due = self.due, {}
         for replicas in slices(list(due), PARTITIONS_PER_REQUEST):

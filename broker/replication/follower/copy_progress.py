@@ -10,8 +10,8 @@ class CopyProgress:
     """Tracks when a follower must next compare one log's producers with its leader's."""
 
     end_offset: int | None = None
-    """The log end offset at which the follower will next ask the leader about its producers, or None if no such request
-    is planned.
+    """The log end offset at which the follower will next ask the leader about its producers. None if no such request is
+    planned.
     """
     producer_count: int = 0
     """The number of producers that the follower's log had when the follower last asked the leader about its

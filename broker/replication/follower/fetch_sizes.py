@@ -1,6 +1,6 @@
 """Decides how many bytes of one partition a follower asks for in a fetch. Pure.
 
-A follower that is far behind sends one fetch per round trip, so it needs large fetches to catch up with a distant
+A follower that is far behind sends one fetch per round trip. So it needs large fetches to catch up with a distant
 leader. But large fetches mean large writes, which delay other syncs on the same disk, and producers wait for those
 syncs. So the fetch size doubles while the fetched records are synced quickly, and is halved after a slow sync.
 """

@@ -69,7 +69,7 @@ The wait starts short because more partitions often follow soon, and a waiting f
 """
 REMOTE_LOOKUPS_MAX: Final = 8
 SYNC_WAIT_S: Final = 1.0
-"""The longest time that a follower delays its next fetch while the records that it has appended are being synced."""
+"""The longest time that a follower delays its next fetch to wait for the sync of appended records."""
 
 
 class ReplicaFetcher:
@@ -308,8 +308,8 @@ class ReplicaFetcher:
     def _wait_ms(self, now_s: float) -> int:
         """Returns `max_wait_ms` for the next fetch.
 
-        The result is 0 if this fetch cannot list all the partitions that have changed, so that another fetch must
-        follow at once. If a partition is backing off after an error, the wait ends in time for its retry.
+        The result is 0 if this fetch cannot list all changed partitions, because another fetch must then follow at
+        once. If a partition is backing off after an error, the wait ends in time for its retry.
         """
         if self.machine.has_news:
             return 0

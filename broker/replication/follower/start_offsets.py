@@ -1,9 +1,9 @@
 """Makes a follower's log start offset durable before it is reported to the leader.
 
 DeleteRecords completes once all replicas have reported the new log start offset. If a follower then crashed and forgot
-the offset, the deleted records would reappear. So if the new offset is inside a segment, the follower writes it to the
-checkpoint file first, and reports the old offset until then. The leader likewise checkpoints its own offset before it
-responds to DeleteRecords.
+the offset, the deleted records would reappear. So if the new offset is inside a segment, the follower first writes it
+to the checkpoint file. Until that is done, the follower reports the old offset. The leader likewise checkpoints its own
+offset before it responds to DeleteRecords.
 
 Apache Kafka's followers report immediately and checkpoint within a minute
 (log.flush.start.offset.checkpoint.interval.ms).

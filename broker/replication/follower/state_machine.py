@@ -27,7 +27,7 @@ records before it fetches past them (`own_end_offset`). What happens during that
   request is reserved for these partitions, so that they are not starved.
 
 Backlogs: a partition that has old records to copy moves to a second connection, which has its own state machine
-(`misplaced`, `adopt`). The partition moves back once it has reached the leader's high watermark, so it always joins the
+(`misplaced`, `adopt`). The partition moves back once it has reached the leader's high watermark. So it always joins the
 ISR over the regular connection.
 
 After a crash, recovery may be unable to verify the offsets or epochs of a log's last batches. The follower then first
@@ -69,8 +69,8 @@ Partitions that are already in the session do not count, and their new fetch off
 waiting for those offsets, and without the offsets the leader would send the same records again.
 """
 CATCHING_UP_SHARE: Final = 0.25
-"""The fraction of the partitions added by one fetch (`NAMED_AT_ONCE`) that is reserved for replicas that are catching
-up, so that in-sync replicas cannot starve them.
+"""One fetch adds at most `NAMED_AT_ONCE` partitions to the session. This fraction of that limit is reserved for
+replicas that are catching up, so that in-sync replicas cannot starve them.
 """
 
 FetchKey = tuple[Uuid, int]
@@ -90,12 +90,12 @@ class PartitionRequest(msgspec.Struct, gc=False):
 
 
 class FollowerSession:
-    """The follower's side of a fetch session (KIP-227): tracks which partitions the leader has in the session, and
-    which of them have changed.
+    """The follower's side of a fetch session (KIP-227). Tracks the partitions that the leader has in the session, and
+    the changes to them.
 
     The first request is full and asks for a session; later ones list only changed and forgotten partitions. After a
-    lost or inconsistent response the two sides may differ, so the next request is full again, and names the old
-    session for the leader to close. Pure. Counterpart: FetchSessionHandler.
+    lost or inconsistent response the two sides may differ. So the next request is full again, and names the old session
+    for the leader to close. Pure. Counterpart: FetchSessionHandler.
     """
 
     def __init__(self) -> None:
@@ -417,12 +417,12 @@ class FetcherStateMachine:
         self._lagging: dict[FetchKey, None] = {}
         """The lagging partitions, which a replication quota may throttle."""
         self._reentering: set[FetchKey] = set()
-        """The partitions for which the leader must send its high watermark again, because this follower may have missed
-        the last update.
+        """The partitions whose high watermark the leader must send again. This follower may have missed the last
+        update.
 
-        In a fetch session, the leader reports the high watermark of an idle partition only when it changes, or when the
-        partition is new to the session. So each of these partitions is removed from the session by one request, and
-        added again by the next.
+        In a fetch session, the leader reports an idle partition's high watermark in only two cases: the high watermark
+        has changed, or the partition is new to the session. So each of these partitions is removed from the session by
+        one request, and added again by the next.
         """
         self.session = FollowerSession()
 
@@ -511,8 +511,9 @@ class FetcherStateMachine:
         return self._states_in_phase(FetchPhase.OUT_OF_RANGE, now_s)
 
     def moved(self, now_s: float) -> list[FetchState]:
-        """Returns the partitions that are due for a lookup in tiered storage, because the leader has the records at
-        their fetch offset only there.
+        """Returns the partitions that are due for a lookup in tiered storage.
+
+        For these partitions, the leader has the records at the fetch offset only in tiered storage.
         """
         return self._states_in_phase(FetchPhase.MOVED, now_s)
 
@@ -857,10 +858,10 @@ class FetcherStateMachine:
         self._touch(state)
 
     def found_remote(self, state: FetchState, remote: RemotePrefix | None, now_s: float) -> None:
-        """Applies the result of looking up which part of a partition is in remote storage.
+        """Applies the result of a lookup in remote storage. `remote` is the part of the partition that is stored there.
 
-        The follower's log will be emptied, and will restart at the end of that part, `remote`. If `remote` is None, the
-        partition backs off and then fetches again, to learn what has changed at the leader.
+        The follower's log will be emptied, and will restart at the end of that part. If `remote` is None, the partition
+        backs off and then fetches again, to learn what has changed at the leader.
         """
         if not self.is_current(state) or state.phase is not FetchPhase.MOVED:
             return
@@ -929,7 +930,8 @@ def _truncation_for(log: FollowerLog, epoch: int, end_offset: int) -> Truncation
 
     `epoch` and `end_offset` come from the leader's response. For example, the follower's last record has epoch 5, but
     the leader's log has only the epochs 3 and 7. Then `epoch` is 3, and `end_offset` is where epoch 3 ends in the
-    leader's log. The follower truncates to `end_offset`, or to the end of epoch 3 in its own log if that is lower.
+    leader's log. The follower truncates to the lower of two offsets: `end_offset`, and the end of epoch 3 in its own
+    log.
     """
     if end_offset < 0:
         return Truncation(log.high_watermark)

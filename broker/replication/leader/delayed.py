@@ -35,8 +35,8 @@ OnOutcome = Callable[[ErrorCode], None]
 
 
 class OffsetWait:
-    """The base class of requests that wait until each of several partitions has reached an offset. Subclasses implement
-    the timeout and the result.
+    """The base class for requests that wait for several partitions to reach an offset each. Subclasses implement the
+    timeout and the result.
     """
 
     __slots__ = ("_open",)

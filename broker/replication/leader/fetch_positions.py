@@ -70,10 +70,10 @@ def take_positions(
 
 
 def _keeps_consumer(host: FetchHost, replica: Replica, params: FetchParams, offset: int) -> bool:
-    """Whether the consumer can keep fetching this partition from this broker for as long as the replica is unchanged.
+    """Whether the consumer can keep fetching this partition from this broker until the replica changes.
 
     Only then may the fetch session skip the partition as idle. The result is False if the broker might have to send the
-    consumer to another replica, such as a follower in the consumer's rack.
+    consumer to another replica. An example is a follower in the consumer's rack.
     """
     state = replica.state
     if not state.is_leader:

@@ -8,9 +8,9 @@ of the limits (KIP-74), so a client always makes progress. How far a partition i
 - A follower reads up to the log end offset. Its fetch offset acknowledges all earlier records.
 
 A follower can be in sync for some partitions and far behind in others. That backlog must not displace the records that
-producers wait for. So the partitions in which the follower is outside the ISR get at most half of a response together.
-There is one exception: the first partition with data may fill its `partition_max_bytes`, if that is less than the
-request's `max_bytes`.
+producers wait for. So the follower's out-of-sync partitions together get at most half of a response. There is one
+exception: the first partition with data may fill its `partition_max_bytes`, if that is less than the request's
+`max_bytes`.
 
 The response also tells a client where its log has diverged (KIP-595), and whether its leader epoch is too old or too
 new (KIP-320).
@@ -54,7 +54,7 @@ CONSUMER_ID: Final = -1
 READ_COMMITTED: Final = 1
 UNKNOWN: Final = -1
 NOT_URGENT: Final = frozenset({ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION})
-"""The errors that do not end a fetch's wait, so that a client that keeps asking for a deleted topic does not spin."""
+"""The errors that do not end a fetch's wait. Otherwise a client would spin if it kept asking for a deleted topic."""
 COPIED_BYTES_MAX: Final = 16 * 1024
 """The largest file range that is copied into a fetch response. Copying is cheaper than sending it separately."""
 LOOKUPS_MAX: Final = 256
@@ -85,8 +85,8 @@ class FetchParams(msgspec.Struct, frozen=True, gc=False):
     """The consumer's rack (client.rack)."""
     listener_name: str = ""
     withheld_bytes: int = 0
-    """The number of bytes by which the broker has lowered the client's `max_bytes`, because the consumer is on a slow
-    or distant network link.
+    """The number of bytes by which the broker has lowered the client's `max_bytes`. The broker does this for a consumer
+    on a slow or distant network link.
     """
 
     @property
@@ -190,8 +190,8 @@ def read_all(
 
     - `is_first_read` is False if the fetch has waited for data and is now read again. A follower's position is recorded
       only in the first read.
-    - `wait` may be set only on an executor. The call then blocks on the disk instead of returning a `DiskLookup`, and
-      the caller must report the storage errors in the result's `failures`.
+    - `wait` may be set only on an executor. The call then blocks on the disk instead of returning a `DiskLookup`. The
+      caller must report the storage errors in the result's `failures`.
     - `result` has the data already read from other partitions of this fetch, if any. The new data is added to it.
     """
     if result is None:
@@ -257,7 +257,7 @@ def read_all(
 
 
 def is_at_leaders_end(replica: Replica, requested: FetchPartition) -> bool:
-    """Whether the fetch offset is at the leader's log end offset, and there is no new high watermark to send.
+    """Whether both hold: the fetch offset is the leader's log end offset, and there is no new high watermark to send.
 
     This is a cheap way to tell that reading the partition again would return nothing new.
     """
@@ -273,8 +273,8 @@ def is_at_leaders_end(replica: Replica, requested: FetchPartition) -> bool:
 def available_bytes(manager: FetchHost, params: FetchParams, replica: Replica, requested: FetchPartition) -> int:
     """Returns how many bytes a waiting fetch would now get from this partition.
 
-    If the fetch should stop waiting even without data, for example because of an error, this returns the fetch's
-    `min_bytes`, which is enough to end the wait.
+    Sometimes the fetch should stop waiting even without data, for example because of an error. This then returns the
+    fetch's `min_bytes`, which is enough to end the wait.
     """
     try:
         replica.check_epoch(requested.current_leader_epoch, leader_only=params.leader_only)

@@ -251,8 +251,10 @@ class FetchSessions:
     def refuses(self, size: int) -> bool:
         """Whether a new session with `size` partitions can be refused without searching for a session to evict.
 
-        That is the case if the session cache is full, and the search has recently failed for a session of at least this
-        size.
+        That is the case if both hold:
+
+        - The session cache is full.
+        - The search has recently failed for a session of at least this size.
         """
         is_full = len(self._sessions) >= self._slots_max
         return is_full and size <= self._refused_size and self._clock.monotonic() < self._refused_until_s

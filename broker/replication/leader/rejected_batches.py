@@ -53,7 +53,7 @@ unresponsive connection and its requests within this time. Afterwards, later bat
 check, even if the rejected batch was never resent.
 """
 BEGINNINGS: Final = 3
-"""How many times in a row a producer's retries must begin with the same batch before the broker assumes that the
+"""How many times in a row a producer's retries must begin with the same batch. After that, the broker assumes that the
 producer has dropped all earlier batches.
 
 A producer always begins a round of retries with the oldest batch that it still has. But one such round proves nothing,
@@ -147,8 +147,8 @@ class RejectedBatches:
     def check_first(self, replica: LeaderReplica, batch: RecordBatch) -> None:
         """Raises ApiError if this batch would overtake an earlier, rejected batch of its producer.
 
-        The check is needed only for a producer that the log does not know yet, because the log accepts any sequence
-        from such a producer.
+        The log accepts any sequence number from a producer that it does not know yet. Only such a producer needs this
+        check.
         """
         self._forget_old()
         if not _is_idempotent(batch) or replica.log.producer_state.knows_next_sequence(batch.producer_id):

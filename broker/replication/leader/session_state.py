@@ -82,8 +82,10 @@ class FetchPartition:
         self.last_fetched_epoch = request.last_fetched_epoch
 
     def has_changed(self, partition_response: FetchResponse.PartitionData) -> bool:
-        """Whether an incremental fetch response must include `partition_response`, because it has something new for the
-        client, such as records, an error or a new high watermark.
+        """Whether an incremental fetch response must include `partition_response`.
+
+        It must if `partition_response` has something new for the client, such as records, an error or a new high
+        watermark.
         """
         return (
             bool(partition_response.records)

@@ -217,8 +217,10 @@ class ClassicGroup:
 
     @property
     def validates_positions(self) -> bool:
-        """Whether all members check their positions against leader epochs (KIP-320), and so notice by themselves when a
-        log was truncated or replaced."""
+        """Whether all members check their positions against leader epochs (KIP-320).
+
+        Such members notice by themselves when a log was truncated or replaced.
+        """
         return all(validates_positions(each.metadata(self.protocol_name or "")) for each in self.members.values())
 
     @property
@@ -435,7 +437,7 @@ class ClassicGroup:
         return new
 
     def elect_joined_leader(self) -> bool:
-        """Makes sure that the group's leader is a member that has rejoined, and chooses another leader if needed.
+        """Chooses another leader for the group, unless the current leader has rejoined.
 
         Returns False if no member has rejoined.
         """

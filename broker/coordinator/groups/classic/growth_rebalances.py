@@ -1,7 +1,7 @@
 """Rebalances a classic group when its topics get new partitions and the group's leader fails to assign them.
 
-In the classic protocol, the group's leader has to notice new partitions. That can fail in three ways, and in Apache
-Kafka the partitions then stay unread:
+In the classic protocol, the group's leader has to notice new partitions. In Apache Kafka, the partitions otherwise stay
+unread. The leader can miss them in three ways:
 
 - The leader is a static member that restarts and rejoins with an old JoinGroup version. It is not told that it is still
   the leader (KAFKA-13435).

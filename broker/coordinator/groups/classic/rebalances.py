@@ -35,7 +35,7 @@ logger = logging.getLogger(__name__)
 
 RECORD_RETRY_MS: Final = 10_000
 REASON_MAX: Final = 500
-"""The maximum stored length of a rebalance reason, part of which comes from clients."""
+"""The maximum stored length of a rebalance reason. Part of that text comes from clients."""
 RESET_WAIT_MS: Final = 3000
 """How long the join phase of a rebalance is extended so that members can finish resetting their offsets
 (`auto.offset.reset`).
@@ -236,8 +236,9 @@ class ClassicRebalancer:
             logger.info("group %s: %s have not rejoined and are removed", group.group_id, ", ".join(absent))
 
     def _record_empty(self, group: ClassicGroup) -> CoordinatorResult[None]:
-        """Writes a record that says that the group is empty, with the time when it became empty. Offset expiry counts
-        from that time.
+        """Writes a record that marks the group as empty.
+
+        The record includes the time when the group became empty. Offset expiry counts from that time.
 
         A failed write is retried. Without the record, a new coordinator would load the previous members, and wait for
         them to time out.

@@ -1,9 +1,9 @@
-"""Decides whether the assignment of a stable group is still current when a static member rejoins after a restart.
+"""Decides whether a stable group's assignment is still current when a static member rejoins after a restart.
 
 The assignment is outdated in two cases:
 
 - The member now subscribes to different topics.
-- One of its topics has an unassigned partition, for example because the partition was added while the group's leader
+- One of the member's topics has an unassigned partition. For example, the partition was added while the group's leader
   was down. If the member is the leader, all topics of the group are checked.
 
 Apache Kafka compares only the protocol's name (KAFKA-12759), so nobody reads the new topic or partition there.

@@ -1,1 +1,1 @@
-"""Groups of the consumer protocol (KIP-848), and migration from and to classic groups. Start with `heartbeats.py`."""
+"""Consumer-protocol groups (KIP-848), and migration between them and classic groups. Start with `heartbeats.py`."""

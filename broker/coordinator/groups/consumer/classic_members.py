@@ -237,7 +237,7 @@ class ClassicMembers:
         return CoordinatorResult(HeartbeatResponse(error_code=ErrorCode.REBALANCE_IN_PROGRESS), saw=())
 
     def _needs_assignment(self, group: ConsumerGroup) -> bool:
-        """Whether the group has only classic members, and its assignment is out of date.
+        """Whether both hold: the group has only classic members, and its assignment is out of date.
 
         Normally a consumer-protocol heartbeat triggers a new assignment, but classic members send no such heartbeats.
         So in Kafka, new partitions stay unassigned in such a group until a member joins.
@@ -294,8 +294,10 @@ def _join_response(member: ConsumerMember) -> JoinGroupResponse:
 
 
 def _is_rebalancing(group: ConsumerGroup, member: ConsumerMember) -> bool:
-    """Whether a classic member must rejoin, either to revoke partitions or to receive partitions that other members
-    have released."""
+    """Whether a classic member must rejoin the group.
+
+    A member rejoins to revoke partitions, or to receive partitions that other members have released.
+    """
     if member.epoch < group.assignment_epoch or member.state is MemberState.UNREVOKED_PARTITIONS:
         return True
     if member.state is not MemberState.UNRELEASED_PARTITIONS:

@@ -57,8 +57,9 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         """The number of members that use the classic protocol."""
         self.classic_protocols = ReferenceCounts()
         self.with_all_protocols: set[str] = set()
-        """The ids of the classic members whose full list of protocols is known, because this coordinator has seen their
-        JoinGroup. Kept only in memory."""
+        """The ids of the classic members whose JoinGroup this coordinator has seen. Only for these members is the full
+        protocol list known. Kept only in memory.
+        """
         self.asks_for_protocols = False
         """Whether classic members must rejoin, so that the coordinator learns all their protocols. Not stored."""
         self.has_partition_metadata = False

@@ -28,7 +28,7 @@ from protocol.patterns.syntax import PatternError
 logger = logging.getLogger(__name__)
 
 Hidden: TypeAlias = Callable[[Iterable[str]], frozenset[str]]
-"""A function that returns which of the given topics the sender of a request may not describe."""
+"""A function that takes topic names, and returns those that the request's sender is not allowed to describe."""
 
 MATCHES_PER_SLICE: Final = 200
 REFRESH_MIN_MS: Final = 10_000

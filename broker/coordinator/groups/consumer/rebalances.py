@@ -24,7 +24,7 @@ from protocol.coordinator.serde import CoordinatorRecord
 from protocol.ids import Uuid
 
 WithholdPartitions: TypeAlias = Callable[[ConsumerGroup, ConsumerMember, int], Partitions]
-"""A function that returns the partitions that a member must not be assigned yet, even if no other member owns them."""
+"""A function that returns the partitions to withhold from a member for now, even if no other member owns them."""
 
 
 class MemberUpdate(NamedTuple):
@@ -98,8 +98,10 @@ class ConsumerRebalancer:
         return member
 
     def is_up_to_date(self, group: ConsumerGroup, member: ConsumerMember) -> bool:
-        """Whether the member has reached its target assignment, and that target was computed for the current group
-        epoch and topics."""
+        """Whether the member has reached an up-to-date target assignment.
+
+        A target assignment is up to date if it was computed for the current group epoch and topics.
+        """
         return (
             group.assignment_epoch >= group.epoch
             and member.is_reconciled_to(group.assignment_epoch)

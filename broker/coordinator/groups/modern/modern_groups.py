@@ -40,7 +40,7 @@ class ModernGroups(Generic[G, D]):
         raise NotImplementedError
 
     def group(self, group_id: str, *, may_create: bool = False) -> G:
-        """Returns the group with this id, or raises GROUP_ID_NOT_FOUND if the group is missing or of another type.
+        """Returns the group with this id. Raises GROUP_ID_NOT_FOUND if the group is missing or has another type.
 
         With `may_create`, a missing group is created. It becomes part of the shard only when its first record is
         replayed.

@@ -17,7 +17,7 @@ logger = logging.getLogger(__name__)
 
 @dataclass(frozen=True, kw_only=True)
 class GroupRecords(Generic[E, T]):
-    """The record types of one type of group, with the functions that convert its members to records and back."""
+    """The record types that one kind of group uses, and the functions that convert members to records and back."""
 
     epoch_key: type[Any]
     member_key: type[Any]

@@ -112,7 +112,7 @@ class MemberSessions(Generic[G, E]):
     ) -> None:
         """Schedules a member's removal after a timeout.
 
-        If `epoch` is given, the member is removed only if it is still in that epoch when the timeout expires.
+        With `epoch`, a member that is no longer in that epoch at the timeout is not removed.
         """
 
         def expire(now_ms: int) -> CoordinatorResult[None]:

@@ -1,9 +1,9 @@
 """Topic metadata for consumer, share and streams groups.
 
 A group records a hash of the topics that it uses: their ids, their partitions, and the racks of the replicas. If the
-hash of the current metadata differs, the group needs a new assignment. The hash function is the same as Apache Kafka's,
-so that a group keeps its assignment when its coordinator moves between an Apache Kafka broker and this one.
-Counterparts: CoordinatorMetadataImage, computeGroupHash and computeTopicHash of Utils; KIP-1101.
+hash of the current metadata differs, the group needs a new assignment. The hash function is the same as Apache Kafka's.
+So a group keeps its assignment when its coordinator moves between an Apache Kafka broker and this broker. Counterparts:
+CoordinatorMetadataImage, computeGroupHash and computeTopicHash of Utils; KIP-1101.
 """
 
 from __future__ import annotations

@@ -1,9 +1,13 @@
-"""Routes share group requests from the handlers to the shard and to the share coordinator.
+"""Routes share group requests from the handlers to the group's shard and the share coordinator.
 
-Changing the share state of partitions takes three steps: the group's shard logs the intended change, the share
-coordinator is called, and the shard logs the result. Each group runs one such change at a time, so a deletion never
-overtakes an initialization. Heartbeats do not wait for these changes. Counterpart: the share half of
-GroupCoordinatorService.
+Changing the share state of partitions takes three steps:
+
+1. The group's shard logs the intended change.
+2. The share coordinator is called.
+3. The shard logs the result.
+
+Each group runs one such change at a time, so a deletion never overtakes an initialization. Heartbeats do not wait for
+these changes. Counterpart: the share half of GroupCoordinatorService.
 """
 
 from __future__ import annotations

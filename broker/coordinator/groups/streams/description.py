@@ -31,7 +31,7 @@ def describe_group(group: StreamsGroup) -> DescribedGroup:
 
 
 def _internal_partition_counts(group: StreamsGroup, topology: Topology) -> Mapping[str, int]:
-    """Returns the partition count of each of the application's internal topics, once all of these topics exist."""
+    """Maps the application's internal topics to their partition counts. Empty until all of these topics exist."""
     try:
         _, layout = group.layout(topology)
     except ApiError:  # The members get this error. The description helps to find its cause.

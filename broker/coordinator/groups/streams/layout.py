@@ -1,4 +1,4 @@
-"""Computes the task count of each subtopology and the partition count of each internal topic from the existing topics.
+"""Uses the existing topics to compute each subtopology's task count and each internal topic's partition count.
 
     repartition topic   It has as many partitions as the widest input of the subtopology that writes it, unless the
                         application gives a number.
@@ -9,9 +9,9 @@ Whenever Apache Kafka can compute the partition counts, this module computes the
 Kafka accept each other's internal topics.
 
 This module also handles one case in which Kafka fails: a join that reads only repartition topics. Kafka takes the
-join's partition count from all repartition topics that have an explicit count, even from those that the join does not
-read. It fails if these counts differ from each other or from the existing topics. This module then tries again with
-only the join's own topics, as the classic protocol does.
+join's partition count from all repartition topics that have an explicit count. That includes topics that the join does
+not read. Kafka fails if these counts differ from each other or from the existing topics. This module then tries again
+with only the join's own topics, as the classic protocol does.
 
 The functions have no side effects. Counterparts: InternalTopicManager, RepartitionTopics, CopartitionedTopicsEnforcer,
 ChangelogTopics.

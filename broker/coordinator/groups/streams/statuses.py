@@ -1,6 +1,6 @@
 """The statuses in a StreamsGroupHeartbeat response.
 
-A status is not an error: the member stays in the group, and its application decides whether to wait or to stop.
+A status is not an error. The member stays in the group, and its application decides whether to wait or stop.
 Counterpart: StreamsGroupHeartbeatResponse.Status.
 """
 

@@ -50,7 +50,7 @@ class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
         # The rest is soft state.
         self.task_offsets: dict[str, TaskOffsets] = {}
         self.shutdown_by: str | None = None
-        """The id of the member that asked all instances of the application to stop.
+        """The id of the member that asked all application instances to stop.
 
         This field is cleared when the group becomes empty.
         """

@@ -1,7 +1,7 @@
 """Tasks, which a streams group assigns in place of partitions.
 
-A task is one partition number of one subtopology: it reads that partition of each of the subtopology's source topics.
-A member holds a task in one of three roles. Counterparts: TaskId, TasksTuple.
+A task is a subtopology together with a partition number. The task reads that partition in all of the subtopology's
+source topics. A member holds a task in one of three roles. Counterparts: TaskId, TasksTuple.
 """
 
 from __future__ import annotations
