@@ -109,7 +109,7 @@ def entries(wanted: AclSpec, permission: Permission, host: str) -> dict[Pattern,
 
 
 def _is_for_others(word: str, pattern: Pattern, wanted: AclSpec) -> bool:
-    """Whether the role `word` is meant for another resource of the same ACL command, and not for `pattern`.
+    """Whether the role `word` applies to another resource in the same ACL command instead of `pattern`.
 
     A role is `produce` or `consume`. For example, in `produce,consume topic orders group readers`, `produce` is meant
     only for the topic. So the result is True for `produce` and the group.

@@ -1,4 +1,4 @@
-"""The state of a running cluster's backup, which brokers report as read-only entries of DescribeConfigs."""
+"""The state of a running cluster's backup. Brokers report it as read-only entries in DescribeConfigs."""
 
 from __future__ import annotations
 

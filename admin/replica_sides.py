@@ -85,7 +85,8 @@ def describe_brokers(ids: Sequence[int]) -> str:
 def find_side(reports: Sequence[ReplicaDifference], chosen: int) -> set[int]:
     """Returns the brokers whose replica has the same records as the one on broker `chosen`.
 
-    A broker is included if some report says that the two replicas are equal, and no report says that they differ.
+    A broker is included if at least one report says that the two replicas are equal. But it is left out if any report
+    says that they differ.
     """
     equal, different = set[int](), set[int]()
     for side in (side for report in reports for side in report.sides):

@@ -126,13 +126,13 @@ class ClusterSeries:
             yield _Step(points, missing, lost, tuple(sorted((absent.difference(lost) | fenced) - joining)))
 
     def _is_joining(self, broker: int, at_ms: int, *, has_point: bool) -> bool:
-        """Whether `broker` is new, and joins the cluster during the time step that begins at `at_ms`.
+        """Whether `broker` is a new broker that joins the cluster during the time step that begins at `at_ms`.
 
         A broker joins in the step in which it starts for the very first time. If it also restarts in that step, the
         result is False.
 
         `has_point` says whether the broker recorded data for the step. A new broker records its start shortly after it
-        registers, so it can be registered in one step and have its first data in the next. If `has_point` is False, a
+        registers. So it can be registered in one step and have its first data in the next. If `has_point` is False, a
         first start shortly after the step therefore counts too.
         """
         if (reply := self.replies.get(broker)) is None or not reply.starts_ms:

@@ -90,9 +90,9 @@ class VoterStatus(NamedTuple):
 
 
 def observe_votes(client: Client, expected: Collection[int] = ()) -> VoterStatus:
-    """Describes the quorum, and checks which of its voters and of the `expected` nodes are running.
+    """Describes the quorum, and checks which nodes are running.
 
-    A cluster with ZooKeeper has no voters.
+    The check covers the voters and the `expected` nodes. A cluster with ZooKeeper has no voters.
     """
     liveness = observe_liveness(client, expected)
     if liveness is None:

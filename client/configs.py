@@ -105,7 +105,7 @@ def alter_configs(
     """Sets `changes` and resets `deletions` to their defaults. Other settings are kept.
 
     If `operation` is APPEND or SUBTRACT, the settings must be lists. The values in `changes` are then the items to add
-    or to remove.
+    or remove.
     """
     from protocol.messages.incremental_alter_configs import (
         IncrementalAlterConfigsRequest,
@@ -130,7 +130,7 @@ def alter_configs(
 
 
 def config_resources(client: Client, resource_type: int | None = None) -> list[str]:
-    """Returns the names of the resources of one type that have settings.
+    """Returns the names of all resources that have settings and are of the type `resource_type`.
 
     If `resource_type` is None, it returns the names of the client metrics subscriptions.
     """

@@ -370,7 +370,7 @@ class Connection:
 
         A large request on a slow network can take longer than the deadline allows, and should not fail while it makes
         progress. `send` cannot show that progress, because it returns once the data is in the kernel's buffer, which
-        holds megabytes. So this method asks the kernel how many bytes the node has acknowledged, and extends the
+        holds megabytes. So this method asks the kernel how many bytes the node has acknowledged. It extends the
         deadline whenever that number grows.
         """
         while self._acked_bytes is not None:

@@ -4,8 +4,8 @@ Groups are stored in the internal topic `__consumer_offsets`, and each broker li
 that it leads. If a partition has no leader, its groups are missing from the list, and no broker reports an error. The
 same holds for transactions and their internal topic. Apache Kafka's admin client does not check for this.
 
-Commands that need the whole list, such as `group export`, wait for the partition to get a leader, and fail if it gets
-none. The check works only if the user may describe the internal topic.
+Some commands, such as `group export`, need the whole list. They wait for the partition to get a leader, and fail if it
+gets none. The check works only if the user may describe the internal topic.
 """
 
 from __future__ import annotations

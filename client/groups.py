@@ -1,4 +1,4 @@
-"""Lists, describes and deletes groups, and reads and commits their offsets.
+"""Lists, describes and deletes groups. Also reads and commits their offsets.
 
 The class `Group` describes groups of all types. `share_groups.py` and `streams_groups.py` build it for share and
 streams groups, and `any_group.py` finds a group of unknown type. Counterpart: the group methods of KafkaAdminClient.
@@ -49,8 +49,8 @@ class Listing(NamedTuple):
     def reads_topics(self) -> bool:
         """Whether the group consumes topics.
 
-        Some groups, such as those of Kafka Connect and of schema registries, use the group protocol only to distribute
-        work.
+        Some groups use the group protocol only to distribute work. Kafka Connect and schema registries have such
+        groups.
         """
         return self.is_of_consumers or self.type in (SHARE, STREAMS)
 

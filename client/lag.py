@@ -32,8 +32,8 @@ class PartitionLag(NamedTuple):
     def lag(self) -> int | None:
         """The number of records that the group has not consumed yet, or None if that is unknown.
 
-        If the group has no committed offset and the log has records, the lag is unknown, because it depends on the next
-        consumer's auto.offset.reset.
+        The lag is unknown if the log has records but the group has no committed offset. The lag then depends on the
+        next consumer's auto.offset.reset.
         """
         if self.position is not None and self.position.lag is not None:
             return self.position.lag

@@ -1,4 +1,7 @@
-"""Reads and combines the brokers' health reports about disks and listeners, for `doctor`, `join` and `can-stop`."""
+"""Reads and combines the brokers' health reports about disks and listeners.
+
+`doctor`, `join` and `can-stop` use the results.
+"""
 
 from __future__ import annotations
 
@@ -26,8 +29,8 @@ class UnreachableListener(NamedTuple):
 def ask_health(client: Client, broker: int) -> HealthStatus | None:
     """Returns a broker's health status, or None if the broker has none or denies the request.
 
-    Apache Kafka and older Barnabas releases have no health status. A denial is not treated as an error, because these
-    brokers may deny the request even to a user who may describe the cluster.
+    Apache Kafka and older Barnabas releases have no health status. These brokers may deny the request even to a user
+    who may describe the cluster. So a denial is not treated as an error.
     """
     try:
         return next(iter(ask_status(client, broker, HEALTH_STATUS_KEY, HealthStatus)), None)
@@ -38,8 +41,8 @@ def ask_health(client: Client, broker: int) -> HealthStatus | None:
 def find_unreachable(reports: Mapping[int, HealthReport], after_ms: int) -> list[UnreachableListener]:
     """Returns the listeners that at least one node has been unable to reach for `after_ms`.
 
-    Each listener appears once, with the ids of all nodes that cannot reach it. Its details come from the report of one
-    of these nodes, preferably one that could reach the listener earlier.
+    Each listener appears once, with the ids of all nodes that cannot reach it. The details come from one such node's
+    report. A node that could reach the listener earlier is preferred.
     """
     failures: dict[tuple[int, str], dict[int, ListenerHealth]] = {}
     for witness, report in reports.items():

@@ -42,13 +42,13 @@ class Offset(NamedTuple):
 
 
 def leaders(client: Client, topics: Collection[str], operation: str = "describe") -> dict[TopicPartition, int | None]:
-    """Returns the leader of each partition of the topics, or None if a partition has no leader.
+    """Returns the leader of each partition in `topics`. The value is None for a partition without a leader.
 
     Topics that do not exist are left out.
 
     `operation` affects only the error message if access is denied: it is the permission that the user is told to get.
-    The lookup itself needs only Describe. A caller that will read the topics next should pass `read`, because Read
-    includes Describe, and the user then needs to add only one ACL.
+    The lookup itself needs only Describe. A caller that will read the topics next should pass `read`. Read includes
+    Describe, so the user then needs to add only one ACL.
     """
     wanted = [MetadataRequest.MetadataRequestTopic(name=name) for name in sorted(topics)]
     request = MetadataRequest(topics=wanted, allow_auto_topic_creation=False)
@@ -126,8 +126,8 @@ def offsets_from(
 ) -> dict[TopicPartition, Offset]:
     """Asks one broker for the offsets at the `wanted` timestamps, and omits the partitions that it does not report.
 
-    LATEST normally gives the high watermark. With read_committed it gives the last stable offset, and with the replica
-    id ANY_REPLICA it gives the broker's log end offset.
+    LATEST normally gives the high watermark. With read_committed, it gives the last stable offset. With the replica id
+    ANY_REPLICA, it gives the broker's log end offset.
     """
     response = _ask(client, broker, wanted, isolation, replica_id)
     return {

@@ -1,8 +1,8 @@
 """Reads all records in given offset ranges of partitions.
 
 An empty fetch response does not mean that a range has no more records. A broker also returns no records while it waits
-for tiered storage or a quota, and a new leader's log may seem shorter for a moment. So the reader stops before the end
-of a range only if the leader's start and end offsets show that the records are gone.
+for tiered storage or a quota, and a new leader's log may seem shorter for a moment. So the reader normally continues to
+the end of the range. It stops early only if the leader's start and end offsets show that the records are gone.
 """
 
 from __future__ import annotations

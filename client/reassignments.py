@@ -53,11 +53,11 @@ def reassignments_if_available(client: Client) -> dict[TopicPartition, Reassignm
 def reassign(
     client: Client, wanted: Mapping[TopicPartition, Sequence[int] | None], *, keeps_replication_factor: bool = False
 ) -> dict[TopicPartition, RefusedError]:
-    """Starts to reassign partitions, and returns the errors of those that the cluster rejects.
+    """Starts to reassign partitions, and returns an error for each partition that the cluster rejects.
 
-    `wanted` maps each partition to its new replicas, with the preferred leader first, or to None to cancel its
-    reassignment. With `keeps_replication_factor`, the cluster also rejects a change of the replication factor, if it
-    supports that check (KIP-860).
+    `wanted` maps each partition to its new replicas, with the preferred leader first. The value None cancels the
+    partition's reassignment. With `keeps_replication_factor`, the cluster also rejects a change of the replication
+    factor, if it supports that check (KIP-860).
     """
     topics: dict[str, AlterPartitionReassignmentsRequest.ReassignableTopic] = {}
     for (name, number), replicas in wanted.items():

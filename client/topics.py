@@ -432,7 +432,7 @@ def create_replicated_topic(client: Client, topic: NewTopic) -> int | None:
     """Creates a topic, lowering its replication factor to the number of brokers if necessary.
 
     Returns the replication factor used, or None if the topic already exists. The number of brokers includes those that
-    are down, so that a topic created during an outage does not end up with too few replicas.
+    are down. Otherwise a topic created during an outage would end up with too few replicas.
     """
     from client.cluster import describe_brokers  # Its messages are slow to import, and most commands need none.
 

@@ -1,4 +1,4 @@
-"""Lists and describes transactions, and finds and aborts hanging ones (KIP-664).
+"""Lists and describes transactions. Also finds and aborts hanging transactions (KIP-664).
 
 A transaction hangs if a partition still waits for the commit or abort marker, but the coordinator no longer knows the
 transaction. Such a transaction never ends, and blocks read_committed consumers. Counterparts: `Admin.listTransactions`,

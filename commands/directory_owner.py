@@ -23,7 +23,7 @@ from storage.remote.errors import StoreAccessError
 T = TypeVar("T")
 
 _PROGRAM: Final = (os.__file__, msgspec.__file__, __file__)
-"""Sample paths in the standard library, in the dependencies and in Barnabas.
+"""One sample path each from the standard library, the dependencies and Barnabas.
 
 A process that runs as root may switch to the user who owns a node's directories. Python imports more modules after that
 switch. So the process first checks that this user can read these paths.
@@ -64,8 +64,8 @@ def run_as_owner(directories: Sequence[str], work: Callable[[], T]) -> T:
     """Runs `work` as the owner of `directories`, if this process is root. If the owner is denied access to a file, runs
     `work` again as root.
 
-    Use this instead of `act_as_owner` if the work also opens files outside `directories` that are not known in advance,
-    such as a backup or its keys. `work` must be safe to run twice.
+    Some work also opens files outside `directories`, such as a backup or its keys. If these files are not known in
+    advance, use this function instead of `act_as_owner`. `work` must be safe to run twice.
     """
     caller = os.geteuid()
     with act_as_owner(directories):

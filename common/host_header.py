@@ -1,6 +1,6 @@
 """Checks the Host header of HTTP requests, to prevent DNS rebinding.
 
-In that attack, a web site points its own host name at a local address, so that its scripts can reach a local port.
+In that attack, a web site points its own host name at a local address. The site's scripts can then reach a local port.
 """
 
 from __future__ import annotations

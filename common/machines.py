@@ -18,8 +18,8 @@ def find_machines(hosts: Mapping[int, str | None]) -> dict[int, Machine]:
     """Returns the machine of each node, by node id.
 
     `hosts` has the host name of each node's inter-broker listener, or None if the host is unknown. Nodes with the same
-    host name share a machine. But if all nodes have the same host name, as in a test or behind one proxy, each node
-    counts as its own machine.
+    host name share a machine. The exception is a cluster whose nodes all have the same host name, as in a test or
+    behind one proxy. Each node then counts as its own machine.
     """
     names = {node: host.lower().removesuffix(".") for node, host in hosts.items() if host}
     are_all_equal = len(set(names.values())) < 2

@@ -42,7 +42,7 @@ def _read_limit(root: Path, _period: int) -> int:
 
 
 def _list_limit_files(root: Path) -> Iterator[Path]:
-    """Yields the paths of the files that hold the memory limits of this process's cgroup and its parent cgroups.
+    """Yields the paths of the memory limit files for this process's cgroup and its parent cgroups.
 
     The parents' limits apply to the process too. Some of the paths may not exist, because inside a container only the
     root folder of the cgroup hierarchy may be visible.

@@ -8,7 +8,7 @@ NODE_IDS_APART = 1000
 
 
 def folder_of(directory: str, node_id: int) -> str:
-    """Returns the subfolder of a configured log directory that one node of `serve --processes` uses."""
+    """Returns a node's own subfolder within a configured log directory, for `serve --processes`."""
     return f"{directory}/node{node_id}"
 
 

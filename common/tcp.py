@@ -1,8 +1,8 @@
 """Connects to a host that has several addresses, and reports the most informative failure.
 
 `socket.create_connection` has two problems. It raises the error of the last address that it tried. For localhost in a
-container without IPv6, that is "cannot assign requested address", although the real cause is that nothing listens on
-127.0.0.1. It also waits a whole timeout for an address that drops packets.
+container without IPv6, that error is "cannot assign requested address". But the real cause is that nothing listens on
+127.0.0.1. The function also waits a whole timeout for an address that drops packets.
 
 This module chooses the best error, and lets the attempts overlap (Happy Eyeballs, RFC 8305).
 """

@@ -5,6 +5,6 @@ In a build that is not from a release tag, hatch_build.py appends the commit id 
 
 __version__ = "0.8.0.dev0"
 KAFKA_VERSION = "4.4.0"
-"""The release of Apache Kafka that this release of Barnabas behaves like."""
+"""The Apache Kafka release whose behavior this Barnabas release matches."""
 MANUAL_URL = ""
 """The web address of the manual. It is empty except in a published build, where hatch_build.py fills it in."""

@@ -1,9 +1,9 @@
 """Reads and validates configuration: Kafka's keys from files, environment variables and overrides, as typed values.
 Start reading at `properties.py`.
 
-`keys.py` is the table of all keys, with type, default, limits, update mode, and whether each has an effect here. The
-attributes of `NodeConfig`, docs/reference/configuration.md, DescribeConfigs responses and validation all derive from
-it.
+`keys.py` is the table of all keys. It has each key's type, default, limits and update mode, and says whether the key
+has an effect here. The attributes of `NodeConfig`, docs/reference/configuration.md, DescribeConfigs responses and
+validation all derive from it.
 
 A setting passes through these steps:
 
@@ -16,7 +16,7 @@ A setting passes through these steps:
 5. `dynamic.py` layers the values that change at run time: topic over broker over cluster over file over default.
    `broker_changes.py` validates a change before it is stored.
 
-Unknown `KAFKA_...` variables and unknown keys in files are only logged: shells are full of such variables, and a file
+Unknown `KAFKA_...` variables and unknown keys in files are only logged. Shells are full of such variables, and a file
 written for another version must still start. An unsupported security setting is an error, because a broker that
 silently skips authentication is worse than one that does not start.
 

@@ -103,8 +103,8 @@ def find_conflicts(nodes: Mapping[int, ClusterSettings]) -> list[Conflict]:
 def find_safer_values(own: ClusterSettings, other: ClusterSettings) -> dict[str, str]:
     """Returns the changes that would make a node's settings (`own`) at least as safe as the settings `other`.
 
-    Only retention and durability settings are compared. For example, if `own` keeps records for one day and `other` for
-    seven, the result has the retention key with a value of seven days.
+    Only retention and durability settings are compared. For example, suppose that `own` keeps records for one day and
+    `other` for seven. The result then sets the retention key to seven days.
     """
     return {each.key: each.safest for each in find_differences({0: own, 1: other}) if each.values[0] != each.safest}
 

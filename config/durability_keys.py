@@ -1,5 +1,7 @@
-"""The names of two cluster-wide settings: the minimum replication factor of new topics, and the list of topics that are
-allowed to be less durable.
+"""The names of two cluster-wide settings.
+
+- The minimum replication factor for new topics.
+- The list of topics that are allowed to be less durable.
 """
 
 from __future__ import annotations

@@ -284,8 +284,8 @@ class ConfigLayers:
     def group_number(self, name: str, overrides: Mapping[str, str]) -> int:
         """Returns a group's effective value for a numeric key, given the group's `overrides`.
 
-        The value is clamped to the minimum and maximum that the broker allows, because these limits may have changed
-        since the override was set.
+        The value is clamped to the minimum and maximum that the broker allows. These limits may have changed since the
+        override was set.
         """
         value = as_int(self._group_default(name))
         if name in overrides:
@@ -496,7 +496,7 @@ def _parsed_or(key: ConfigKey, text: str, default: ConfigValue) -> ConfigValue:
 def _select_keys(
     keys: Mapping[str, ConfigKey], names: Iterable[str] | None, set_names: Container[str]
 ) -> list[ConfigKey]:
-    """Returns the definitions of the keys in `names`, or of all keys if `names` is None, sorted by name.
+    """Returns the definitions of the keys in `names`, sorted by name. `names=None` means all keys.
 
     Keys that are marked as internal stay hidden unless they are set. `set_names` has the names of the keys that are
     set.

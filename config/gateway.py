@@ -1,5 +1,6 @@
-"""Decides which HTTP services (console, schema registry, REST proxy) a node offers, on which ports, and through which
-listener they reach the cluster.
+"""Decides which HTTP services a node offers: the console, the schema registry and the REST proxy.
+
+The module also chooses their ports, and the listener through which they reach the cluster.
 """
 
 from __future__ import annotations

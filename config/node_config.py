@@ -123,8 +123,7 @@ class NodeConfig(BrokerAttributes):
     def listener_value(self, listener_name: str, name: str) -> ConfigValue:
         """Returns the value of a key for one listener.
 
-        This is the value of `listener.name.NAME.KEY` if that is set, and otherwise the value of the key without the
-        prefix.
+        If `listener.name.NAME.KEY` is set, its value is returned. Otherwise the value of plain `KEY` is returned.
         """
         text = self.original.get(f"listener.name.{listener_name.lower()}.{name}")
         return self.values[name] if text is None else BROKER_KEYS[name].parse(text)

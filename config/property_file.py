@@ -2,8 +2,8 @@
 
 Java reads a properties file as ISO-8859-1. But users save it as UTF-8 or, on Windows, as UTF-16, often with byte order
 marks or Unicode whitespace. This module returns the text that the user intended. It also returns the text as Apache
-Kafka would read it, because Kafka may have created a data directory under the misread name (directories.py). A file
-that cannot be a properties file is rejected with the reason.
+Kafka would read it. That text is needed because Kafka may have created a data directory under the misread name
+(directories.py). A file that cannot be a properties file is rejected with the reason.
 """
 
 from __future__ import annotations

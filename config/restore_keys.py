@@ -21,8 +21,8 @@ request.
 """
 
 METADATA_OFFSET_GAP: Final = 1_000_000_000
-"""The gap between the last offset of the original metadata log and the first offset of a restored one.
+"""The gap in offsets between the end of the original metadata log and the start of a restored log.
 
-A broker's epoch is an offset in the metadata log. The gap makes all broker epochs of the restored cluster much higher
-than those of the original cluster, so that none is used twice.
+A broker's epoch is an offset in the metadata log. The gap makes the restored cluster's broker epochs much higher than
+the original cluster's. So no epoch is used twice.
 """

@@ -41,8 +41,8 @@ def choose_first_retention(
     The first rule that applies decides:
 
     1. If the user has chosen a retention (`chosen_ms`), the result sets it.
-    2. If the settings of the cluster that wrote the data are known (`are_settings_known`), or if `settings` already has
-       a retention, the result is empty.
+    2. The result is empty if `settings` already has a retention. It is also empty if the settings are known for the
+       cluster that wrote the data (`are_settings_known`).
     3. Otherwise the result turns retention off, so that no records are deleted by accident.
     """
     if chosen_ms is not None:

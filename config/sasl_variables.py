@@ -28,7 +28,7 @@ _SCRAM_MODULE: Final = "org.apache.kafka.common.security.scram.ScramLoginModule"
 
 
 class _NodeLogin(NamedTuple):
-    """The names of the environment variables, and the name of the setting, that configure logins between nodes."""
+    """The names that configure a login between nodes: two environment variables and one setting."""
 
     user_variable: str
     password_variable: str

@@ -3,8 +3,8 @@
 They describe a single-node cluster on loopback, in which the node is both broker and controller. The user's settings
 override these defaults. If the user sets the listeners, a controller listener is still added.
 
-If the user's settings give the node only one role, or name voters or bootstrap servers, the node is part of a larger
-cluster. The defaults then do not apply, because they give the internal topics only one replica.
+The user's settings may give the node only one role, or name voters or bootstrap servers. Such a node is part of a
+larger cluster. The defaults then do not apply, because they give the internal topics only one replica.
 
 Only a single node formats its directories automatically; see `is_single_node`. Counterpart: `config/server.properties`
 of Apache Kafka with `kafka-storage format --standalone`.

@@ -6,9 +6,9 @@ A setting was validated when it was stored, but this node may still be unable to
 - The controller that validated it does not know this node's server.properties.
 - That file may have changed since.
 
-The node ignores the unusable setting, and applies all others. If the setting controls which records are deleted, the
-node does not fall back to the default, which might delete more than the user intended. It uses the value that deletes
-nothing.
+The node ignores the unusable setting, and applies all others. Some settings control which records are deleted. For
+these, the node does not fall back to the default, which might delete more than the user intended. It uses the value
+that deletes nothing.
 
 Counterpart: DynamicBrokerConfig, which discards a whole update if one key contradicts the others.
 """
@@ -35,7 +35,7 @@ KEEPING_VALUES: Final[Mapping[str, ConfigValue]] = {
     "retention.bytes": -1,
     "retention.ms": -1,
 }
-"""The topic keys that decide which records are deleted, each with the value that deletes no records."""
+"""Maps each topic key that controls the deletion of records to the value that deletes nothing."""
 
 
 class StoredKey(NamedTuple):
@@ -102,9 +102,9 @@ def _combine(static: NodeConfig, settings: Mapping[StoredKey, str]) -> tuple[Nod
 def _culprits(static: NodeConfig, settings: Mapping[StoredKey, str], problems: list[str]) -> list[StoredKey]:
     """Chooses which stored settings to ignore in order to resolve the contradiction `problems[0]`.
 
-    It tries ignoring each setting in turn. If a key is stored both as a cluster default and for this broker, it also
-    tries ignoring both values together. Several of these options may resolve the contradiction. The result is then the
-    one that causes the fewest new contradictions.
+    It tries ignoring each setting in turn. A key may be stored twice, as a cluster default and for this broker. The
+    function then also tries ignoring both values together. Several of these options may resolve the contradiction. The
+    result is then the one that causes the fewest new contradictions.
 
     The result is empty if no option helps, for example because the contradiction is within server.properties.
     """

@@ -1,4 +1,4 @@
-"""The settings of tiered topics and of `__remote_log_metadata`.
+"""The settings for tiered topics and for the topic `__remote_log_metadata`.
 
 Counterpart: the validation in LogConfig, and TopicBasedRemoteLogMetadataManagerConfig.
 """

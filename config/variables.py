@@ -4,12 +4,13 @@ The variables of Kafka's Docker images work here too, so that a Compose file nee
 `KAFKA_LOG_DIRS` (apache/kafka, confluentinc/cp-kafka) and `KAFKA_CFG_LOG_DIRS` (bitnami/kafka) set `log.dirs`. The host
 name and port variables of older images become listeners.
 
-Many variables that start with KAFKA_ are not node settings: Kubernetes service links for a service named kafka, an
-application's client settings, and JVM options. These are ignored. A warning is logged for a likely typo, and for a
-variable about security.
+Many variables that start with KAFKA_ are not node settings. Examples are an application's client settings, JVM options,
+and the variables that Kubernetes sets for a service named kafka. These are ignored. A warning is logged for a likely
+typo, and for a variable about security.
 
 sasl_variables.py and log_variables.py read the variables for SASL users and log levels. The scripts in ops/docker/
-handle the variables that run a command, that name a file of a particular image, or that lack the KAFKA_ prefix.
+handle three more kinds: variables that run a command, variables that name a file of a particular image, and variables
+without the KAFKA_ prefix.
 """
 
 from __future__ import annotations

@@ -4,8 +4,8 @@
                                            file:///...: read it from the file
     without it                             build it from the login module's unsecuredLogin... options
 
-A token is refreshed after a fraction of its lifetime (`sasl.login.refresh.window.factor`), and if the refresh fails,
-the old token is used until it expires. A refresh may block, so a node refreshes tokens on a worker thread.
+A token is refreshed after a fraction of its lifetime (`sasl.login.refresh.window.factor`). If the refresh fails, the
+old token is used until it expires. A refresh may block, so a node refreshes tokens on a worker thread.
 
 Counterpart: DefaultJwtRetriever, ClientCredentialsJwtRetriever, FileJwtRetriever,
 OAuthBearerUnsecuredLoginCallbackHandler (KIP-255, KIP-768).

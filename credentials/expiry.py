@@ -17,13 +17,13 @@ class Expiry(NamedTuple):
     lifetime_ms: int | None = None
     """The length of the certificate's validity period, or None for a CA certificate.
 
-    The key store's own certificate may be short-lived and renewed automatically. The length is used to start the expiry
-    warning later for such a certificate, so that there is no warning as long as renewal works.
+    The key store's own certificate may be short-lived and renewed automatically. For such a certificate, the length is
+    used to start the expiry warning later. No warning then appears as long as renewal works.
     """
 
 
 def find_expiries(stores: Stores) -> tuple[Expiry, ...]:
-    """Returns when the key store's certificate expires, and when the first of the required CA certificates expires.
+    """Returns the expiry of the key store's certificate, and the earliest expiry among the required CA certificates.
 
     A trust store often holds expired CAs that nobody uses, or both the old and the renewed certificate of a CA. Such
     certificates must not cause a warning. So only these CA certificates count as required:

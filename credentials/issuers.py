@@ -1,8 +1,8 @@
 """Decides which certificates to trust in HTTPS requests to an OAuth token issuer.
 
 If the login module has `ssl.*` options, they determine the trusted certificates, as in Apache Kafka. Otherwise both the
-system's CAs and the CAs in `ssl.truststore.*` are trusted. The trust store is included because a company often uses the
-same CA for Kafka and for its own token issuer. Counterpart: JaasOptionsUtils.createSSLSocketFactory.
+system's CAs and the CAs in `ssl.truststore.*` are trusted. The trust store is included because a company often uses one
+CA for both Kafka and its own token issuer. Counterpart: JaasOptionsUtils.createSSLSocketFactory.
 """
 
 from __future__ import annotations

@@ -37,7 +37,7 @@ As in Kafka, it applies only if no list of allowed modules is set.
 
 class SaslProperties:
     def __init__(self, properties: Mapping[str, str], read: ReadFile, listener_name: str | None = None) -> None:
-        """Wraps the SASL properties of a listener, or of a client if `listener_name` is None."""
+        """Wraps a listener's SASL properties. If `listener_name` is None, wraps a client's instead."""
         self.properties = properties
         self.read = read
         self.listener_name = listener_name

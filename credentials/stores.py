@@ -55,8 +55,8 @@ class Stores(NamedTuple):
     other_keys: Sequence[KeyEntry] = ()
     """The key store's keys other than `key`.
 
-    A client normally authenticates with `key`. In the TLS handshake, the server names the CAs that it accepts. If the
-    certificate of one of these other keys fits better, the client uses that key.
+    A client normally authenticates with `key`. In the TLS handshake, the server names the CAs that it accepts. If
+    another key's certificate fits those CAs better, the client uses that key.
     """
 
 

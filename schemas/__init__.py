@@ -6,8 +6,8 @@ file and no connection. The code and libraries for a schema language are importe
 is parsed.
 
 Each language's folder has its compatibility rules in `compatibility.py`, and `limits.py` has the size limits for all
-languages. Values are converted from and to JSON in `avro/encoder.py`, `decoder.py` and `unions.py`, and in
-`protobuf/from_json.py` and `to_json.py`. The commands, the console and the REST proxy call these modules through
+languages. `avro/encoder.py`, `decoder.py` and `unions.py` convert between Avro values and JSON. `protobuf/from_json.py`
+and `to_json.py` do the same for Protobuf. The commands, the console and the REST proxy call these modules through
 `client/schemas/serde.py`, or `client/schemas/decoder.py` where a schema is optional. `tests/features/values` compares
 the results with stock clients.
 
@@ -53,8 +53,8 @@ def parse(
     """Parses a schema, or raises InvalidSchemaError.
 
     `references` has the direct references by name, and each referenced schema carries its own references. Set `stored`
-    if a registry has already accepted the schema. Parsing then tolerates faults that older registries allowed, such as
-    an Avro default of the wrong type, or two definitions of one name.
+    if a registry has already accepted the schema. Parsing then tolerates faults that older registries allowed. Examples
+    are an Avro default with the wrong type, and a name that is defined twice.
     """
     if schema_type not in SCHEMA_TYPES:
         raise InvalidSchemaError(f"The schema type {shown(schema_type)} is none of {', '.join(SCHEMA_TYPES)}.")

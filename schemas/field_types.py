@@ -62,7 +62,7 @@ class FieldType:
     precision: int | None = None
     """The total number of digits of a decimal; None if each value has its own precision."""
     scale: int | None = None
-    """The number of digits after the point, for a decimal or for the seconds of a time."""
+    """The number of digits after the decimal point. For a time, these are the digits of fractional seconds."""
     is_required: bool = field(default=False, compare=False)
     """Whether the enclosing record cannot be encoded without this field."""
     is_optional: bool = field(default=False, compare=False)
@@ -79,7 +79,7 @@ class FieldType:
     label_aliases: tuple[str, ...] = field(default=(), compare=False)
     """The full names that an Avro type had in earlier versions of the schema."""
     number: int | None = field(default=None, compare=False)
-    """The number of a Protobuf field, which identifies the field in all versions of the schema."""
+    """A Protobuf field's number. It identifies the field in all versions of the schema."""
     oneof: str = field(default="", compare=False)
     """The name of the Protobuf `oneof` that contains the field."""
     size: int = field(default=0, compare=False)
@@ -91,7 +91,7 @@ class FieldType:
     symbols: Mapping[str, int] = field(default_factory=dict, compare=False, repr=False)
     """The allowed strings of an enum, each with its number or position."""
     default_symbol: str | None = field(default=None, compare=False)
-    """The symbol that an Avro reader substitutes when it reads a symbol that is not in its enum."""
+    """The symbol that an Avro reader uses in place of any symbol missing from its enum."""
     load_default: Callable[[], Any] | None = field(default=None, compare=False, repr=False)
     """A function that returns the field's default as decoded JSON, or raises InvalidValueError.
 
@@ -108,8 +108,8 @@ class FieldType:
     def members(self) -> Mapping[str, FieldType]:
         """The types nested in this one.
 
-        For a record, these are its fields by name, and for a union its branches by name. An array or a map has its
-        element type under the key `ELEMENT`. The types are loaded lazily, because they may be recursive.
+        A record has its fields here, by name. A union has its branches, by name. An array or a map has its element type
+        under the key `ELEMENT`. The types are loaded lazily, because they may be recursive.
         """
         return self.load_members()
 

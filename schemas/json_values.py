@@ -23,7 +23,7 @@ A limit is needed because the time to convert a number grows with the square of 
 
 NON_FINITE = ("NaN", "Infinity", "-Infinity")
 _FLOAT_LIMITS = {"float": (SINGLE_OVERFLOW, 2.0**-150), "double": (float("inf"), 0.0)}
-"""For `float` and `double`, the magnitudes at which a number rounds to infinity and to zero."""
+"""Maps `float` and `double` to two magnitudes: (where a number rounds to infinity, where it rounds to zero)."""
 
 _ENCODER = msgspec.json.Encoder(decimal_format="number")
 _WITH_DIGITS = msgspec.json.Decoder(float_hook=msgspec.Raw)
@@ -96,7 +96,7 @@ def dump(value: Any) -> bytes:
 
 
 def compact(text: bytes) -> bytes:
-    """Returns JSON without whitespace and needless escapes, and with its numbers as written. Raises NotJsonError."""
+    """Removes whitespace and needless escapes from JSON. Numbers stay as written. Raises NotJsonError."""
     try:
         if b"\\" in text:
             return _ENCODER.encode(_WITH_DIGITS.decode(text))

@@ -1,5 +1,6 @@
-"""The limits on the size and complexity of schemas and values, for Avro, JSON Schema and Protobuf, and helpers that
-enforce them. docs/reference/schemas.md lists the main limits for users.
+"""Size and complexity limits for schemas and values, and the helpers that enforce the limits.
+
+The limits cover Avro, JSON Schema and Protobuf. docs/reference/schemas.md lists the main limits for users.
 """
 
 from __future__ import annotations

@@ -233,7 +233,7 @@ class Executor:
         return started
 
     def _start(self, batch: Moves) -> dict[TopicPartition, RefusedError]:
-        """Starts a batch of moves, and returns the errors of those that were rejected.
+        """Starts a batch of moves, and returns an error for each rejected move.
 
         Log directories are assigned first, so that brokers create new replicas in the right place.
         """

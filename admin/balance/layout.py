@@ -143,8 +143,8 @@ def directory_loads(layout: Layout) -> dict[tuple[int, str], Load]:
 def is_on_full_disk(layout: Layout, broker: int, paths: Mapping[int, str]) -> bool:
     """Whether a broker's replica of a partition is in a full log directory.
 
-    `paths` has the log directory of each of the partition's replicas, by broker id. If `broker` has no entry, as for a
-    replica that does not exist yet, the result is True only if all its directories are full.
+    `paths` has each replica's log directory, by broker id. `broker` may have no entry, for example because its replica
+    does not exist yet. The result is then True only if all of the broker's directories are full.
     """
     directories = layout.brokers[broker].directories if broker in layout.brokers else {}
     if broker in paths:

@@ -31,10 +31,10 @@ The planner evens out the number of such partitions, and ignores their bytes.
 
 
 def plan_rebalance(layout: Layout, tolerance: float = TOLERANCE) -> Moves:
-    """Returns the moves that spread replicas over machines and racks, and even out bytes, replicas and leaders.
+    """Returns the moves that spread replicas over machines and racks. They also even out bytes, replicas and leaders.
 
-    The first step moves replicas off full disks. The later steps skip a partition that is marked `is_pinned`, or that
-    has a replica in a cordoned, offline or full log directory.
+    The first step moves replicas off full disks. The later steps skip partitions that are marked `is_pinned`. They also
+    skip partitions with a replica in a cordoned, offline or full log directory.
     """
     planner = _Planner(layout, tolerance)
     planner.relieve_full_disks()

@@ -10,9 +10,9 @@ Each step improves one goal without worsening a goal of higher priority. So the 
 nothing to move. The search works on goals 2 and 3 first, because even counts usually bring even bytes with them.
 
 Each bin has a target size. Replicas are moved for goal 1 only if some bin is further from its target than the tolerance
-allows. The search then aims for a band of half the tolerance around each target, which leaves room for partitions to
-grow and shrink without causing more moves. It measures the imbalance as the sum of the bins' squared distances from
-their bands.
+allows. The search then aims for a band of half the tolerance around each target. This leaves room for partitions to
+grow and shrink without causing more moves. The search measures the imbalance as the sum of the bins' squared distances
+from their bands.
 
 Partitions are numbered by size, smallest first. So a sorted list of partition numbers can be searched by size.
 """
@@ -28,9 +28,9 @@ from typing import Final
 MIN_BAND_BYTES: Final = 1_000_000
 """Size differences between brokers or directories below this many bytes never justify a move."""
 MIN_GAIN: Final = 0.05
-"""The smallest worthwhile improvement of the size balance, as a fraction of the bytes that a move copies."""
+"""How much a move must improve the size balance to be worthwhile, as a fraction of the bytes that the move copies."""
 SWAP_CANDIDATES: Final = 24
-"""How many replicas of the source and of the target are tried when looking for a swap."""
+"""How many replicas the search for a swap tries on each side: in the source bin, and in the target bin."""
 
 Transfer = Callable[[int, int, int], int]
 """A function `(source, target, limit)` that moves up to `limit` replicas between two brokers or directories.
@@ -192,8 +192,9 @@ class ReplicaBalancer:
     def _swap_topics(self, candidates: list[int], source: int, target: int) -> bool:
         """Swaps one of the `candidates` on `source` with a replica on `target`. Returns whether a swap was made.
 
-        The `candidates` are replicas of one topic, of which `source` has too many. Simply moving a large one to
-        `target` would unbalance the bytes. So a replica of another topic, of a similar size, moves the opposite way.
+        The `candidates` all belong to one topic, and `source` has too many replicas of that topic. Simply moving a
+        large one to `target` would unbalance the bytes. So a similarly sized replica of another topic moves the
+        opposite way.
         """
         forward, backward = self._allowed_bytes(source, target), self._allowed_bytes(target, source)
         others = self._movable[target]
@@ -307,10 +308,10 @@ class ReplicaBalancer:
 
 
 def allowed_difference(total: int, bins: int, tolerance: float) -> int:
-    """Returns by how much the replica counts, or leader counts, of two bins may differ and still count as even.
+    """Returns the largest difference between two bins' counts that is still considered even.
 
-    A bin is a broker or a log directory. For example, 300 replicas in 3 bins have a mean of 100, so a `tolerance` of
-    0.1 allows a difference of 10. The result is at least 1.
+    A bin is a broker or a log directory, and the counts are of replicas or leaders. For example, 300 replicas in 3 bins
+    have a mean of 100, so a `tolerance` of 0.1 allows a difference of 10. The result is at least 1.
     """
     return max(int(tolerance * total / bins), 1)
 

@@ -240,8 +240,11 @@ def _unneeded_throttles(
 ) -> tuple[list[str], set[int], set[int]]:
     """Finds the reassignment throttles that can be removed.
 
-    Returns (topics whose throttled replica lists can be removed, brokers whose rates can be removed, brokers that still
-    need their rates).
+    Returns a tuple of three items:
+
+    - the topics whose lists of throttled replicas can be removed
+    - the brokers whose throttle rates can be removed
+    - the brokers that still need their throttle rates
     """
     busy = {partition.topic for partition in moving}
     topics: list[str] = []
@@ -256,7 +259,7 @@ def _unneeded_throttles(
 
 
 def why_left(broker: int) -> str:
-    """Returns a message which tells the user that a broker keeps its throttle because the broker is down."""
+    """Returns the message for a broker that keeps its throttle because it is down."""
     unset = command("config", "unset", "broker", str(broker), *RATES)
     return f"it is offline, and keeps its throttle. Remove that once it is back: {unset}"
 

@@ -1,7 +1,7 @@
 """Reads the dead letters of a share group, and keeps track of the ones that were replayed (sent to their source again).
 
-The replay progress is stored in a compacted topic, the progress topic. It has one record, a `_Progress`, for each group
-and each partition of the group's dead letter topic. Committed offsets could not store the progress. They expire, and
+The replay progress is stored in a compacted topic, the progress topic. That topic has one record, a `_Progress`, per
+group and partition of the group's dead letter topic. Committed offsets could not store the progress. They expire, and
 they cannot express that only the dead letters from a certain period were replayed.
 
 Each group has its own progress topic, whose name begins with the group's name. So a prefix ACL can give an application
@@ -193,7 +193,7 @@ class DeadLetterQueue:
         return sorted(filter(None, found), key=lambda each: (each.record.timestamp, each.record.offset), reverse=True)
 
     def _key(self, partition: TopicPartition) -> bytes:
-        """Returns the key of the record that stores the replay progress of one partition of the dead letter topic.
+        """Returns the record key under which the replay progress is stored, for one partition of the dead letter topic.
 
         The key contains the topic id, so a recreated dead letter topic starts without progress.
         """

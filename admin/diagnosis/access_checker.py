@@ -180,8 +180,8 @@ class AccessChecker:
     def _is_local(self, broker: Broker) -> bool:
         """Whether the broker runs on this machine.
 
-        A localhost address is not proof enough. If this machine is not one of the cluster's nodes, the address must be
-        a tunnel to the broker, and the result is False. The difference matters because a tunnel may not forward all
+        A localhost address is not proof enough. If this machine is not a cluster node, such an address must be a tunnel
+        to the broker. The result is then False. Telling the two apart matters because a tunnel may not forward all
         ports.
         """
         return self._is_on_node and is_local_host(broker.host)

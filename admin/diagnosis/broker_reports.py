@@ -116,10 +116,10 @@ def _keep_unknown(broker: Broker, name: str, report: Report[Any]) -> Any:
 
 
 def _add_unknown_kind(broker: Broker, name: str, row: Any) -> bool:
-    """Handles a row of a broker's status report that this release cannot parse, as a newer broker may send.
+    """Handles a row in a broker's status report that this release cannot parse. Newer brokers may send such rows.
 
     If the row describes a group's backlog or a refused request, it is stored in `broker` as a problem of an unknown
-    kind. Returns False for any other row, and for a row that lacks the basic fields.
+    kind. Returns False if the row describes anything else, or lacks the basic fields.
     """
     data = _format_json(row)
     try:

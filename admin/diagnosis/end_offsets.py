@@ -4,9 +4,9 @@ Each run of `doctor`'s checks asks the leaders for all high watermarks once. If 
 log is unusable. The run then asks for the last stable offsets. If one is below the high watermark, the partition has an
 open transaction.
 
-A repeated run, as with `--watch`, skips the second lookup for a topic that had no open transaction in the previous run
-and has not changed since. "Not changed" means the same topic id, leader epochs and high watermarks. Skipping cannot
-hide a transaction:
+A repeated run, as with `--watch`, can skip the second lookup for a topic. It does so if the topic had no open
+transaction in the previous run, and has not changed since. "Not changed" means the same topic id, leader epochs and
+high watermarks. Skipping cannot hide a transaction:
 
 - A new transaction appends records, which raises the high watermark. A transaction that has ended never reopens.
 - Truncation, an election and a restart change the leader epoch.
@@ -56,7 +56,7 @@ class EndOffsetReader:
         return find_unusable(self._read_high_watermarks(client, leader))
 
     def find_blocked_partitions(self, client: Client, leader: int) -> list[TopicPartition]:
-        """Returns the partitions that the broker `leader` leads and in which a transaction is open."""
+        """Returns the partitions with an open transaction, among those that the broker `leader` leads."""
         changed: EndOffsets = {}
         for topic, ends in self._read_high_watermarks(client, leader).items():
             key = leader, self.topic_ids.get(topic, ZERO_UUID)

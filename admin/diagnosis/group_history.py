@@ -1,9 +1,9 @@
 """Reconstructs rebalances, with the members that joined and left, from the records of `__consumer_offsets`.
 
 For a classic group, the coordinator writes one record per generation, with its members. For a consumer (KIP-848), share
-or streams group, it writes a record for each member that joins or leaves, followed by a record for the new epoch. These
-are Kafka's own records, so this also works with Apache Kafka, as far back as the log reaches. The records do not show
-whether a member left the group or its session timed out.
+or streams group, it writes a record for each member that joins or leaves. Then it writes a record for the new epoch.
+These are Kafka's own records, so this also works with Apache Kafka, as far back as the log reaches. The records do not
+show whether a member left the group or its session timed out.
 """
 
 from __future__ import annotations

@@ -90,7 +90,7 @@ class Kind(str):
     """The Prometheus alerts for the same problem."""
     why_no_alert: str
     rank: int
-    """The sort key that determines where findings of this kind appear in a message of `doctor --watch`."""
+    """The sort key for findings of this kind in a `doctor --watch` message."""
 
     @property
     def is_of_node(self) -> bool:

@@ -1,6 +1,6 @@
 """Builds and parses the text of a remedy, the fix that `doctor` suggests for a problem. Pure.
 
-A remedy consists of lines of advice and of indented lines. The indented lines are for the user to copy: commands, or
+A remedy has two kinds of lines: advice, and indented lines. The indented lines are for the user to copy: commands, or
 settings for a file. So a terminal shows each command on a line of its own, and the console can give it a Copy button.
 """
 

@@ -38,7 +38,7 @@ _STATUS_FIELDS: Final[dict[Status[Any], str]] = {
     node_status.REFUSALS: "refusals",
     node_status.CLUSTER_FILE: "cluster_file",
 }
-"""Maps each kind of status that a broker reports to the field of `Broker` that stores it.
+"""Maps each kind of broker status report to the `Broker` field that stores it.
 
 These statuses have fields of their own so that the JSON of a snapshot stays as earlier releases wrote it. All newer
 statuses are stored in `Broker.statuses` instead.
@@ -79,7 +79,7 @@ class Probe(Struct):
     port: int
     outcome: Outcome
     said: str = ""
-    """The error text of the peer or of the operating system."""
+    """The error text from the peer or the operating system."""
     ips: list[str] = []
     """The IP addresses to which the name resolves on this machine."""
     certificate_ends_ms: int | None = None
@@ -234,7 +234,7 @@ class Broker(Struct):
     """The requests and records that the broker has refused. None if the user may not see them."""
     cluster_file: ApplyStatus | None = None
     statuses: dict[str, Any] = {}
-    """The status reports of the broker that have no field of their own, by key. `read_status` returns them parsed."""
+    """The broker's status reports that have no field of their own, by key. `read_status` returns them parsed."""
     unknown: dict[str, str] = {}
     """For each part that could not be collected from this broker, the reason."""
     unknown_problems: list[UnknownProblem] = []

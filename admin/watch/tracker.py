@@ -148,8 +148,7 @@ class ProblemTracker:
     def _remove_ended(self, now_s: float) -> list[_Problem]:
         """Stops tracking the problems that have been absent long enough to count as resolved.
 
-        Returns the removed problems for which an alert was sent, so that the caller can announce that they are
-        resolved.
+        Returns the removed problems that had caused an alert. The caller can then announce them as resolved.
         """
         problems = self._problems
         absences = {
@@ -186,8 +185,9 @@ def _is_hidden(problem: _Problem, check: Check) -> bool:
     For example, an earlier check found a full disk on broker 2. Now broker 2 is unreachable, so `check` does not find
     the full disk, although it may still be full.
 
-    There is one exception. An unreachable broker is itself a problem, so if `check` has no problems at all, the user
-    must have excluded that one with `--ignore`. An ignored broker does not keep other problems from being resolved.
+    There is one exception. An unreachable broker is itself a problem. So if `check` has no problems at all, the user
+    must have excluded the unreachable broker with `--ignore`. An ignored broker does not keep other problems from being
+    resolved.
     """
     if check.gaps is None:
         return problem.gaps is not None

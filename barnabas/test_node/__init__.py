@@ -3,7 +3,7 @@
     test - barnabas/testing (the user's process) == a pair of sockets == main.py - node -+- faults.py - clients
                                                                                          +- links.py - other nodes
 
-A test node runs the normal broker code, with three differences: a hidden command starts it, it never syncs files, and
+A test node runs the normal broker code, with three differences. A hidden command starts it. It never syncs files. And
 its event loop can simulate network partitions between nodes. No configuration key, environment variable or port of a
 normal node enables this code.
 

@@ -121,8 +121,9 @@ class Broker(Helpers):
 
     @property
     def bootstrap_servers(self) -> str:
-        """The broker's address, as `127.0.0.1:PORT`. It stays the same until `stop`, or for the whole session with the
-        `kafka` fixture.
+        """The broker's address, as `127.0.0.1:PORT`.
+
+        The address stays the same until `stop`. With the `kafka` fixture, it stays the same for the whole session.
         """
         return self._member.endpoints[0]
 

@@ -293,7 +293,7 @@ class Helpers(ABC):
     # Reports for failed tests.
 
     def summary(self) -> str:
-        """Returns a short summary of the topics and their records, and of the groups and their lag."""
+        """Returns a short summary: the topics with their records, and the groups with their lag."""
         lines = [f"topic {topic}: {len(self._queries.records(topic))} record(s)" for topic in self._topics()]
         for group in self._queries.groups():
             lag = ", ".join(f"{topic}-{partition} {count}" for (topic, partition), count in self.lag(group).items())

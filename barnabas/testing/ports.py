@@ -6,7 +6,7 @@ listen on it.
 
 Other systems do not allow that second bind. There, the module picks a port outside the ephemeral range, so the kernel
 never hands the port out by itself. But a concurrent test run could still pick the same port. To prevent that, the
-module binds the UDP port of the same number as a lock, and skips every port whose UDP port is already bound.
+module binds the UDP port with the same number, as a lock. It skips a port if that UDP port is already bound.
 """
 
 from __future__ import annotations

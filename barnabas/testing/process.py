@@ -1,9 +1,9 @@
 """Starts, queries and stops the process of one test node.
 
-The node runs in a separate process for two reasons: a blocking client in a test cannot block the node, and this
-project's packages, with names such as `config`, cannot collide with the user's. The test process controls the node over
-an inherited socket pair (`channel.py`). When the test process's end of the pair closes for any reason, the node removes
-its files and exits.
+The node runs in a separate process for two reasons. First, a blocking client in a test cannot block the node. Second,
+this project's packages, with names such as `config`, cannot collide with the user's. The test process controls the node
+over an inherited socket pair (`channel.py`). When the test process's end of the pair closes for any reason, the node
+removes its files and exits.
 
 The node has its own process group, so that Ctrl-C reaches only the tests. But it stays in the session of the test
 process. This matters if the test process dies while the node is paused: the node's process group becomes orphaned, and

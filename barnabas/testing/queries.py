@@ -89,9 +89,10 @@ class Queries:
     def await_replication(self, topic: str) -> None:
         """Waits briefly until the topic's current records are replicated.
 
-        This is needed because a write with acks=1 returns before the followers have the record. If the records are
-        still not replicated after the wait, the method just returns, because the test may have stopped the replication
-        on purpose.
+        This is needed because a write with acks=1 returns before the followers have the record.
+
+        If the wait ends before the records are replicated, the method just returns. The test may have stopped the
+        replication on purpose.
         """
         ends = self._ends(topic)
         written = {end.partition: end.end_offset for end in ends}

@@ -38,7 +38,7 @@ OFFLINE: Final = "offline"
 UNDER_MIN_ISR: Final = "under-min-isr"
 SINGLE_REPLICA: Final = "single-replica"
 UNKNOWN: Final = "unknown"
-"""The `Obstacle.kind` which says that there is too little information to tell whether a node can stop."""
+"""The `Obstacle.kind` that means: too little is known to tell whether a node can stop."""
 
 ALLOW_SINGLE_REPLICA: Final = "allow-single-replica"
 ALLOW_MIN_ISR_EQUALS_REPLICAS: Final = "allow-min-isr-equals-replicas"

@@ -31,7 +31,7 @@ from protocol.ids import TopicPartition
 from protocol.messages.describe_quorum import DescribeQuorumResponse
 
 IsCompanion = Callable[[int, int, Collection[str]], bool]
-"""A function `(node, other, paths)` that says whether two nodes stop together because they run in one system service.
+"""A function `(node, other, paths)` that says whether two nodes run in one system service, and so stop together.
 
 `paths` are the log directories of `other`.
 """
@@ -190,7 +190,7 @@ def _may_be_companion(node: int, silent: int, own: Sequence[Directory], is_compa
     This matters although `silent` does not respond. It may only be restarting, and the quorum may still need its vote.
 
     A broker's log directories normally show which service runs it, but `silent` cannot be asked for them. So this
-    function guesses from the two node ids and from `own`, the log directories of `node`.
+    function guesses from two clues: the node ids, and `node`'s own log directories (`own`).
     """
     return is_companion(silent, node, [each.path for each in own] or [folder_of(".", node)])
 

@@ -124,9 +124,9 @@ class Consumer:
         return self._assigned
 
     def subscribe(self, topics: Collection[str], matches: Callable[[str], bool] | None = None) -> None:
-        """Subscribes to `topics`, or to the topics whose name `matches` accepts, replacing any earlier subscription.
+        """Subscribes to `topics`, or to every topic name for which `matches` returns True.
 
-        The next `maintain` joins the group.
+        This replaces any earlier subscription. The next `maintain` joins the group.
         """
         if self._subscription is None and self._assigned:
             raise IllegalStateError("The consumer has assigned partitions, and cannot subscribe as well")

@@ -40,8 +40,8 @@ class MemoryBudget:
     def exchange(self, held: int, wanted: int) -> int:
         """Changes a consumer's memory reservation from `held` bytes to `wanted` bytes.
 
-        Returns the new reservation: `wanted` if the budget allows it, and otherwise 0, which means that the consumer
-        holds no reservation any more.
+        Returns the new reservation, which is `wanted` if the budget allows it. Otherwise returns 0, and the consumer no
+        longer has any reservation.
         """
         with self._lock:
             granted = wanted if wanted <= self._left + held else 0

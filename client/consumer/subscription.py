@@ -26,7 +26,7 @@ Shares: TypeAlias = dict[str, list[TopicPartition]]
 
 class Subscription:
     def __init__(self, client: Client, names: Collection[str], matches: Callable[[str], bool] | None = None) -> None:
-        """Subscribes either to the topics in `names`, or to all topics whose name `matches` accepts."""
+        """Subscribes either to the topics in `names`, or to every topic name for which `matches` returns True."""
         self._client = client
         self._matches = matches
         self.topics = sorted(set(names))

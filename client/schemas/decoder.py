@@ -44,7 +44,7 @@ class DecodedJson(bytes):
 
 
 def without_branch_names(data: bytes | None) -> bytes | None:
-    """Returns the JSON of a decoded Avro value, without the wrappers that name the branches of unions.
+    """Returns the JSON of a decoded Avro value, without the wrappers that name union branches.
 
     For example, `{"pet": {"Cat": {"age": 3}}}` becomes `{"pet": {"age": 3}}`. The JSON path `pet.age` then works for
     every kind of pet. Returns None if the data has no such wrappers.
@@ -87,7 +87,7 @@ class LenientDecoder:
         return self._serde_or_cause
 
     def _describe(self, schema_id: SchemaId, source: Source, message: str | None) -> tuple[FieldType, set[bytes]]:
-        """Returns the type of the values that a schema describes, and the JSON prefixes of its union values.
+        """Returns a pair: (the type that a schema describes, the JSON prefixes of the schema's union values).
 
         Avro's JSON encoding wraps a union value in an object that names its branch, as in `{"Cat": {...}}`. The set has
         a prefix such as `{"Cat":` for each branch of each union in the schema.

@@ -1,4 +1,4 @@
-"""Errors of registry requests, and of data that does not match its schema."""
+"""Errors for failed registry requests, and for data that does not match its schema."""
 
 from __future__ import annotations
 

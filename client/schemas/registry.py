@@ -245,7 +245,7 @@ class Registry:
         return self._ask(_Id, "POST", f"{_of(version.subject)}/versions", body).id
 
     def referrers(self, subject: str, version: int | str) -> list[int]:
-        """Returns the ids of the schemas that refer to this version of a subject."""
+        """Returns the ids of the schemas that refer to the given subject version."""
         return self._ask(list[int], "GET", f"{_of(subject)}/versions/{_part(version)}/referencedby")
 
     def register(self, subject: str, definition: Definition, *, normalize: bool = False) -> int:

@@ -38,9 +38,9 @@ PAUSE_S: Final = 30.0
 MISSES_FREE: Final = 20
 """How many unknown schema ids may be looked up without a rate limit.
 
-The count is kept separately for each topic's keys and for its values.
+Each topic has two counts, one for its keys and one for its values.
 
-After that, one more lookup is allowed every MISS_S seconds.
+Once a count reaches the limit, one more lookup is allowed every MISS_S seconds.
 """
 MISS_S: Final = 1.0
 REMEMBERED_MAX: Final = 1000
@@ -117,8 +117,11 @@ class Serde:
     def decode(self, data: bytes | None, source: Source | None = None, headers: Headers = ()) -> Decoded | None:
         """Decodes a key or value to JSON.
 
-        Returns None if the data has no schema id, if the schema is unavailable, or if the data does not match the
-        schema.
+        Returns None in three cases:
+
+        - The data has no schema id.
+        - The schema is unavailable.
+        - The data does not match the schema.
         """
         try:
             return self.decode_or_explain(data, source, headers)

@@ -61,7 +61,7 @@ def schema_id_in(data: bytes | None) -> int | None:
 
 
 def schema_header(part: str, headers: Headers) -> bytes | None:
-    """Returns the value of the record header that identifies the schema of the key or the value (`part`).
+    """Returns the content of the header that identifies a record's key schema or value schema, as `part` selects.
 
     If there are several such headers, the last one counts, as in Java.
     """

@@ -34,8 +34,9 @@ COMMA_HINT: Final = "inside {...} a comma ends the value, so put quotes around a
 
 
 class FileError(ClientError):
-    """Raised for a cluster file that is unreadable or invalid. The message begins with the file name, and with the line
-    number if that is known.
+    """Raised for a cluster file that is unreadable or invalid.
+
+    The message begins with the file name, followed by the line number if known.
     """
 
 

@@ -20,11 +20,11 @@ from typing import Final
 from commands.cluster_file.declarations import Acls, Declarations, Subject, User
 
 DIGESTS_MAX: Final = 3500
-"""The most digests that fit into the broker setting that lists which entries of a cluster file have existed.
+"""The maximum number of digests in the broker setting that records which cluster file entries have ever existed.
 
-If the file has more entries, only this many get a digest of their own. The rest are covered by one extra digest, which
-is computed from the whole list of entries. The extra digest is stored once every entry has existed. Editing any entry
-makes it stop matching.
+Each entry has its own digest, up to this limit. Any further entries are covered by one extra digest, which is computed
+from the whole list of entries. The extra digest is stored once every entry has existed. It stops matching when any
+entry is edited.
 """
 
 
@@ -40,10 +40,10 @@ class History:
         self.existed = frozenset(self._declared) if self._of_all in recorded else recorded
 
     def record(self, missing: Set[str]) -> str:
-        """Returns the new value of the broker setting that records which entries of the cluster file have ever existed.
+        """Returns the new value of the broker setting that records which cluster file entries have ever existed.
 
-        The value lists the digests of those users, ACLs and schemas, separated by commas. `missing` has the digests of
-        the declared entries that the cluster lacks now.
+        An entry is a user, a set of ACLs or a schema. The value is a comma-separated list of the entries' digests.
+        `missing` has the digests of the declared entries that the cluster lacks now.
         """
         never_existed = missing - self.existed
         digests = [each for each in dict.fromkeys(self._declared) if each not in never_existed]

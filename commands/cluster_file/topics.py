@@ -52,8 +52,9 @@ _RELATED_KEYS: Final = (
     *(POLICY, "min.compaction.lag.ms", "max.compaction.lag.ms"),
     *(f"{stem}.{unit}" for stem in ("retention", "local.retention", "remote.copy.lag") for unit in ("ms", "bytes")),
 )
-"""The topic settings that the cluster validates against each other, both when a topic sets them and when it inherits
-them.
+"""The topic settings that the cluster validates against each other.
+
+The cluster checks inherited values as well as the topic's own.
 """
 
 Config = dict[str, Entry]
@@ -105,8 +106,8 @@ def _configs_that_keep_most(config: Config) -> Iterator[Config]:
 
     The caller needs to know whether changing a setting would delete records. That depends on the setting's current
     value, which may come from the broker's own defaults. For example, retention.ms=1000 deletes records if the broker's
-    default is unlimited retention. So each guess is a copy of `config` that assumes broker defaults under which a
-    change would delete the most records, such as unlimited retention.
+    default is unlimited retention. So each guess is a copy of `config` with assumed broker defaults, such as unlimited
+    retention. These are the defaults under which a change would delete the most records.
     """
     own = {key for key, entry in config.items() if SOURCES.get(entry.config_source) not in ("topic", "cluster")}
     for policy in ("", "compact,delete"):
@@ -133,7 +134,7 @@ def replica_counts(client: Client, topics: Iterable[Topic]) -> dict[str, set[int
 
 
 class TopicPlanner:
-    """Plans the changes to topics, and to the settings of topics, groups and the cluster.
+    """Plans the changes to topics, topic settings, group settings and cluster settings.
 
     The number of sequential round trips to the cluster stays the same, however many topics and changes there are.
     """

@@ -149,8 +149,8 @@ _TYPES: Final = {
 def _resolve_resources(client: Client, kind: str, name: str) -> list[Resource]:
     """Returns the config resources that a name or pattern matches.
 
-    The name of a group or of a metrics subscription is accepted even if no such resource exists, because settings can
-    be stored for it in advance.
+    Settings can be stored in advance for a group or a metrics subscription. So for these two kinds, a name is accepted
+    even if the resource does not exist yet.
     """
     if kind == "cluster" or (kind in ("group", "client-metrics") and not is_pattern(name)):
         return [Resource(_TYPES[kind], name)]

@@ -1,8 +1,8 @@
 """Makes librdkafka trust the same certificates as Java clients and our own client.
 
-librdkafka differs from them in two ways. It requires each certificate chain to end in a self-signed certificate, so a
-trust store with only the broker's own certificate or an intermediate CA does not work. And it matches host names by
-OpenSSL's rules.
+librdkafka differs from them in two ways. First, it requires each certificate chain to end in a self-signed certificate.
+So a trust store does not work if it has only the broker's own certificate or an intermediate CA. Second, librdkafka
+matches host names by OpenSSL's rules.
 
 This module overrides both checks with librdkafka's verification callback. confluent-kafka has no way to set that
 callback, so our C extension is loaded as a librdkafka plugin to set it. Without the extension, librdkafka's own checks

@@ -74,7 +74,7 @@ _WORDS: Final = {
         "isolation.level",
     ),
 }
-"""The properties whose values are case-insensitive words, such as `all` or `true`, for producers and for consumers."""
+"""The producer and consumer properties whose values are case-insensitive words, such as `all` or `true`."""
 _NAMES: Final = {
     "producer": ("bootstrap.servers", "client.dns.lookup", "client.id", "client.rack"),
     "consumer": (

@@ -1,8 +1,8 @@
 """Detects a --command-config file that is in the wrong format. Does no I/O.
 
 `barnabas client` writes connection settings in several formats, such as environment variables. Some of these files
-parse as properties, but lack the keys of a Java client. With such a file, a command would have no address or no login,
-and so would connect to another cluster or fail with an obscure error.
+parse as properties, but lack the keys of a Java client. With such a file, a command would have no address or no login.
+It would then connect to another cluster, or fail with an obscure error.
 """
 
 from __future__ import annotations

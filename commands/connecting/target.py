@@ -148,7 +148,7 @@ def with_default_port(servers: str) -> str:
 
 
 def selected_profile() -> str | None:
-    """Returns the name of the profile that applies when --profile is not given, or None if no profile is selected."""
+    """Returns the name of the profile to use when --profile is not given. Returns None if no profile is selected."""
     name = _variable(PROFILE) or current_profile()
     return None if name == NO_PROFILE else name
 

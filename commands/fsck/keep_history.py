@@ -33,7 +33,7 @@ def keep_history(
     """Runs `barnabas keep-history` on one node's log directories, and returns the exit code.
 
     The command is needed to resolve a conflict between nodes whose metadata logs have diverged. `side` has the ids of
-    the nodes whose version of the log is kept. `export_path` is the file given with --metadata.
+    the nodes whose log is kept. `export_path` is the file given with --metadata.
     """
     directories = without_repetition(paths)
     files = DiskFiles()

@@ -129,7 +129,7 @@ class LocalNode:
 
 
 def _read_command_lines() -> dict[str, str]:
-    """Returns the ExecStart lines of the systemd units of the node and of `doctor --watch`, by unit name.
+    """Returns the ExecStart line of two systemd units, by unit name: the node's unit and the `doctor --watch` unit.
 
     Units and drop-ins are read from disk, because an interrupted command may not have told systemd to reload them.
     """
@@ -165,8 +165,9 @@ def _read_state(unit: str) -> NodeState:
 
 
 def _restart(unit: str) -> None:
-    """Restarts a systemd unit, and waits until the old process has ended, so that later checks do not mistake the old
-    process for the new one.
+    """Restarts a systemd unit, and waits until the old process has ended.
+
+    Without the wait, later checks could mistake the old process for the new one.
     """
     old = _show(unit)["InvocationID"]
     with suppress(SetupError):  # It fails for a unit that is not loaded.

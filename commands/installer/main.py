@@ -1,4 +1,4 @@
-"""The command lines of the package file and of `barnabas-rollback`. Both run `barnabas package-installer`."""
+"""Handles the command line for the package file and `barnabas-rollback`. Both run `barnabas package-installer`."""
 
 from __future__ import annotations
 

@@ -29,7 +29,7 @@ _PYTHON_COMMAND: Final = re.compile(r'("[^"]+"|\S+) -P -m barnabas(?= )')
 class FileEdit(Struct, frozen=True):
     """The change that an upgrade makes to a file that `barnabas init` generated.
 
-    `old` and `new` map each changed key to its value, or to None if the key is absent.
+    `old` and `new` map each changed key to its value. None means that the key is absent.
     """
 
     file: str
@@ -183,10 +183,9 @@ def classify_unit(active_state: str, sub_state: str) -> NodeState:
 
 
 def describe_pause(node_id: int, voters: Collection[int], partitions: Iterable[PartitionState]) -> str | None:
-    """Describes the outage that stopping the node would cause even in a healthy cluster, for example because the node
-    has a partition's only replica.
+    """Describes the outage that stopping the node would cause even in a healthy cluster.
 
-    Returns None if the node can stop without an outage.
+    For example, the node may have a partition's only replica. Returns None if the node can stop without an outage.
     """
     if is_needed_for_quorum(node_id, voters):
         return f"The cluster cannot serve without node {node_id}."

@@ -16,7 +16,7 @@ _PASSWORD: Final = re.compile(r"(?:iterations=(-?[0-9]+),)?password=(.*)", re.DO
 
 
 def describe(client: Client, names: Sequence[str]) -> None:
-    """Prints the SCRAM credentials of the named users, or of all."""
+    """Prints the SCRAM credentials of the users in `names`. An empty `names` means all users."""
     for user, mechanisms in describe_passwords(client, names).items():
         told = ", ".join(f"{mechanism}=iterations={iterations}" for mechanism, iterations in mechanisms.items())
         print(f"SCRAM credential configs for user-principal '{escape(user)}' are {told}")

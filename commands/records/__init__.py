@@ -1,4 +1,4 @@
-"""Moves records between a cluster and files or pipes: text formats, and the producers and consumers.
+"""Moves records between a cluster and files or pipes. The package has the text formats, producers and consumers.
 
 Start with `read_loop.py` for `barnabas consume`, and with `writer.py` for `barnabas produce`.
 

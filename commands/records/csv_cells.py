@@ -252,7 +252,7 @@ def null_of(type_: FieldType) -> Any:
 def _is_json_for(text: str, type_: FieldType) -> bool:
     """Whether a cell should be parsed as JSON instead of taken as a string.
 
-    Only a cell for a union or for an untyped field can be JSON.
+    A cell can be JSON only if its field is a union or has no type.
     """
     if type_.kind not in (Kind.UNION, Kind.ANY):
         return False

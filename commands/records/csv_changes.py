@@ -33,8 +33,7 @@ class ChangeDetector:
         self._parser = CellParser(lambda _: (), ",", decimal_mark=".")
         self._warned: set[str] = set()
         self._common_fields: dict[int, tuple[FieldType | None, set[str]]] = {}
-        """For each schema seen so far, a pair: the schema's parsed type, and the names of the fields that were present
-        in every record of that schema.
+        """Holds a pair for each schema seen so far: (its parsed type, the field names common to all its records).
 
         The dictionary's key is `id()` of the `FieldType` object.
         """
@@ -134,8 +133,11 @@ def _find_field(record: FieldType | None, name: str) -> FieldType | None:
 def _is_certain(raw: bytes, cell: str, field: FieldType) -> bool:
     """Whether `produce` is certain to parse `cell` back into `raw`, the JSON value from which the cell was printed.
 
-    If so, the caller does not need to parse the cell and compare the result. The function returns True for text in a
-    string field, for objects and arrays, and for the number and time types that only Avro and Protobuf have.
+    If so, the caller does not need to parse the cell and compare the result. The function returns True for:
+
+    - text in a string field
+    - objects and arrays
+    - the number and time types that only Avro and Protobuf have
     """
     if not cell:
         return False

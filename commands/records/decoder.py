@@ -26,7 +26,10 @@ if TYPE_CHECKING:
 TIMEOUT_S: Final = 5.0
 WARNINGS_MAX: Final = 10
 _WITHOUT_DIGITS: Final = str.maketrans("", "", "0123456789")
-"""A translation table that removes digits, so that errors that differ only in numbers get a single warning."""
+"""A translation table that removes digits.
+
+With it, errors that differ only in their numbers get a single warning.
+"""
 
 
 class RecordDecoder:

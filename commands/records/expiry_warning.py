@@ -15,8 +15,7 @@ class ExpiryWarning:
         """The oldest record timestamp that is still within each topic's retention time, by topic name. Producing an
         older record causes a warning.
 
-        The value 0 turns the warning off for a topic, either because the topic needs no warning or because it has
-        already had one.
+        The value 0 turns the warning off for a topic. Such a topic either needs no warning or has already had one.
         """
 
     def check(self, topic: str, timestamp_ms: int) -> None:

@@ -1,8 +1,8 @@
 """Warns when `produce` serializes a key differently from the keys that the topic already has.
 
-Partitioners and compaction compare bytes. So one logical key counts as several keys if it is written both with and
-without a schema, or with different schema ids. To find out how a topic's keys are serialized, this module asks the
-registry and samples a few stored keys.
+Partitioners and compaction compare bytes. So one logical key counts as several keys if its serialization varies. That
+happens if it is written both with and without a schema, or with different schema ids. To find out how a topic's keys
+are serialized, this module asks the registry and samples a few stored keys.
 """
 
 from __future__ import annotations

@@ -3,8 +3,8 @@
 Subtracting N from the end offset is not enough, because transaction markers, aborted records and compaction leave
 offsets without a record. So the search reads the log backwards, and counts the records.
 
-The number of fetches is limited. At that limit, the search assumes that each offset that it has not read holds a
-record. The output may then have fewer than N records, but never more.
+The number of fetches is limited. At that limit, the search assumes that every unread offset holds a record. The output
+may then have fewer than N records, but never more.
 """
 
 from __future__ import annotations

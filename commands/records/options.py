@@ -18,7 +18,7 @@ JSON: Final = "json"
 """The name of the format with one JSON object per record, which `consume` writes to a pipe."""
 CSV: Final = "csv"
 JSON_VALUES: Final = "jsonl"
-"""The name of the `produce` input format in which each JSON value becomes the value of a record."""
+"""The name of a `produce` input format. In this format, each JSON value becomes one record's value."""
 
 
 def add_client(parser: argparse.ArgumentParser, kind: str) -> None:

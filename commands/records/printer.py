@@ -43,8 +43,9 @@ def printer(parts: Sequence[Part], *, is_safe: bool = False) -> Print:
 
 
 def table_printer(*, has_topic: bool, is_raw: bool = False) -> tuple[str, Print]:
-    """Returns the header of a table that is printed while records arrive, and a function that formats records as the
-    table's rows.
+    """Returns (header, row formatter) for a table that is printed while records arrive.
+
+    The row formatter is a function that turns records into the table's rows.
     """
     topic = f"{'topic':<16}  " if has_topic else ""
     heading = f"{topic}{'partition':>9}  {'offset':>10}  {'time':<24}  {'key':<12}  value"

@@ -38,7 +38,7 @@ SIZE_OF: Final = {Item.KEY_SIZE: Item.KEY, Item.VALUE_SIZE: Item.VALUE}
 _ALIASES: Final = {"s": "v", "S": "V", "d": "T"}
 """Alternative field letters from kcat and rpk, each with the letter that it stands for."""
 _KCATS_SIZE: Final = "R"
-"""The letter of kcat's template field `%R`, which is the size of the record's value as a four-byte integer."""
+"""The letter in kcat's template field `%R`. That field prints the value's size as a four-byte integer."""
 
 TEXT_FORMS: Final = ("hex", "base64", "json")
 _ORDERS: Final[tuple[Literal["big", "little"], ...]] = ("big", "little")

@@ -1,8 +1,8 @@
 """Selects the records whose timestamps are in a time range. Does no I/O.
 
-Producers choose the timestamps, so a partition is not sorted by time. After a record that is too new for the range,
-there may be more records within the range, and Kafka has no request that finds them. So reading does not stop at the
-first record that is too new, but continues for a limited number of bytes.
+Producers choose the timestamps, so a partition is not sorted by time. A record that is too new for the range may be
+followed by more records within the range. Kafka has no request that finds them. So reading does not stop at the first
+record that is too new, but continues for a limited number of bytes.
 """
 
 from __future__ import annotations

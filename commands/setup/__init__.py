@@ -13,8 +13,9 @@ The other design rules:
 
 - Only `init` creates a cluster, and always with a new CA. So if a script repeats `init` on a rebuilt machine, no
   existing client or node trusts the new cluster. A node from `init` never formats its own disk (`barnabas.cluster.id`).
-- Users' edits are kept. A command generates each file for the old and for the new state, and changes only the keys that
-  differ between the two. A file's header lets a later release update the defaults that were not edited.
+- Users' edits are kept. A command generates each file twice, once for the old state and once for the new. It changes
+  only the keys that differ between the two. A file's header lets a later release update the defaults that were not
+  edited.
 - `cluster.key` does not show which key a host is using, because users may overwrite it with an older or newer key. So a
   command reads the old state from the node's files, and from a hidden copy of the key (`host_keys.py`).
 - The backup's URL and secret always change together. If copies of the cluster key disagree about them, the values that

@@ -31,7 +31,7 @@ def check_same_history(setup: NodeSetup, latest: PointHeader) -> None:
 
     Each restore gives the cluster a new generation id, and each backup point records the generation that wrote it.
     Brokers are fenced from writing to the backup of another generation. So `latest` must be from the cluster's own
-    generation, or from a generation whose backup the user has explicitly told the cluster to take over.
+    generation, unless the user has explicitly told the cluster to take over that other generation's backup.
     """
     settings = read_stored_settings(setup.node) or {}
     if latest.generation not in (settings.get(GENERATION) or setup.key.cluster_id, settings.get(TAKE_OVER)):

@@ -81,9 +81,9 @@ class SettingsPlanner:
     def plan_new_member(self, reported: Mapping[int, ClusterSettings]) -> ClusterSettings:
         """Returns the keys to set in the server.properties of a node that is new to the cluster.
 
-        `reported` has the settings of the running nodes, or of the nodes in the backup, by node id. The new node takes
-        over these settings, and `--settings` is applied on top. If `reported` is empty, the node starts from its own
-        file or from the generated defaults.
+        `reported` has each node's settings, by node id. They come from the running nodes or from the backup. The new
+        node takes over these settings, and `--settings` is applied on top. If `reported` is empty, the node starts from
+        its own file or from the generated defaults.
         """
         nodes = self._compare(reported)
         if not nodes:

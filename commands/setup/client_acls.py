@@ -91,9 +91,8 @@ def choose_rules(name: str, present: Set[Rule], requested: RequestedAccess, *, i
 def find_schema_denials(acls: Mapping[Pattern, Iterable[Entry]], name: str, rules: Set[Rule]) -> dict[str, set[Rule]]:
     """Returns the deny ACLs that keep the user `name` from registering schemas.
 
-    Such an ACL may be for that user or for all users, so the result's keys are `name` and the wildcard `*`. A key
-    without such ACLs is left out. `rules` are the ACLs of the user `name`, and the wildcard's ACLs are looked up in
-    `acls`.
+    Such an ACL may name that user or all users. So the result's keys are `name` and the wildcard `*`. A key without
+    such ACLs is left out. `rules` are the ACLs of the user `name`, and the wildcard's ACLs are looked up in `acls`.
     """
     by_user = {name: rules, WILDCARD: find_rules(acls, WILDCARD)}
     return {user: found for user, own in by_user.items() if (found := set(filter(_denies_registering, own)))}

@@ -1,4 +1,4 @@
-"""The cluster key: one JSON file with all that a new machine needs to join the cluster, or to restore it."""
+"""The cluster key: one JSON file with everything that a new machine needs to join or restore the cluster."""
 
 from __future__ import annotations
 
@@ -170,11 +170,11 @@ def create_next_key(old: ClusterKey) -> ClusterKey:
 
 
 def renew_revisions(key: ClusterKey, *parts: str) -> ClusterKey:
-    """Returns a copy of the cluster key with a new revision number for each of the named `parts`, such as the CA or the
-    backup.
+    """Returns a copy of the cluster key in which each of `parts` has a new revision number.
 
-    A revision is the current time in milliseconds, so changes made independently on different hosts can be ordered. If
-    the clock is behind the key's highest revision, that revision plus one is used instead.
+    A part is, for example, the CA or the backup. A revision is the current time in milliseconds, so changes made
+    independently on different hosts can be ordered. If the clock is behind the key's highest revision, that revision
+    plus one is used instead.
     """
     return key.with_revisions(dict.fromkeys(parts, max(key.settings_revision + 1, time.time_ns() // 1_000_000)))
 

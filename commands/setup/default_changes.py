@@ -1,5 +1,6 @@
-"""Lists the defaults of generated configuration files that have changed since 0.4.0, and decides which of these changes
-to apply to an existing file. The functions do no I/O.
+"""Lists the defaults that have changed since 0.4.0 in generated configuration files.
+
+The module also decides which of these changes to apply to an existing file. The functions do no I/O.
 
 An upgrade should give an existing file the new defaults, but keep the user's edits. Each row of `DEFAULT_CHANGES` names
 a key and its old default; `node_settings.py` and `units.py` have the new default. If the file still has the old

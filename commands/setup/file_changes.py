@@ -131,9 +131,10 @@ def edit_settings(file: Path, changes: Mapping[str, Any]) -> str:
 
 
 def encode_settings(file: Path, text: str) -> bytes:
-    """Encodes a settings file's new text in UTF-8, or in Latin-1 if the existing properties file is in Latin-1.
+    """Encodes a settings file's new text in UTF-8, unless the existing file is a properties file in Latin-1.
 
-    Apache Kafka reads Latin-1, so changing a file's encoding would change the values of other keys.
+    Such a file stays in Latin-1. Apache Kafka reads Latin-1, so changing the file's encoding would change the values of
+    other keys.
     """
     is_latin_1 = file.suffix == ".properties" and read_text(file) == file.read_bytes().decode("latin-1")
     return text.encode("latin-1" if is_latin_1 else "utf-8")

@@ -29,7 +29,7 @@ class GivenSecret(NamedTuple):
 def find_given_secret(
     installation: Installation, options: argparse.Namespace, key: ClusterKey, known: Sequence[ClusterKey]
 ) -> GivenSecret | None:
-    """Returns the backup secret given in the environment or in a settings file, or None.
+    """Returns the backup secret from the environment or a settings file. Returns None if no secret is given.
 
     `known` has all cluster keys on this host, and `key` is the current one. Raises SetupError for an invalid secret, or
     if two different secrets are given.

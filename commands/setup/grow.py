@@ -67,8 +67,11 @@ def grow(client: Client, options: argparse.Namespace, wait_for_moves: Callable[[
 def _find_local_node(plan: Plan, folder: str | None, cluster_id: str) -> NodeSetup | None:
     """Returns the `NodeSetup` for the node on this machine.
 
-    Returns None if there is no such node, if it belongs to another cluster, or if the user may not read its cluster
-    key.
+    Returns None in three cases:
+
+    - This machine has no node.
+    - The node belongs to another cluster.
+    - The user may not read the node's cluster key.
     """
     installation = Installation(folder)
     if not os.access(installation.key, os.R_OK) or not installation.is_set_up:

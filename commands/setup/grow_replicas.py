@@ -2,9 +2,9 @@
 
 A topic can have one replica and min.insync.replicas=2, for example after a restore. It still accepts writes, because a
 partition never needs more in-sync replicas than it has replicas. But as soon as replicas are added, it needs two in
-sync, and would reject writes until a new replica has copied the log. So the command lowers the topic's
-min.insync.replicas during the copy. It saves the original value in a file, so that the next run can restore that value
-if the command is interrupted.
+sync. It would then reject writes until a new replica has copied the log. So the command lowers the topic's
+min.insync.replicas during the copy. It saves the original value in a file. If the command is interrupted, the next run
+restores the value from there.
 """
 
 from __future__ import annotations

@@ -28,8 +28,9 @@ PUBLIC: Final = 0o644
 
 
 class Installation:
-    """The paths of one node's files: in /etc/barnabas for the node that systemd runs, or in the folder given with
-    `--dir`.
+    """The paths of one node's files.
+
+    The files are in /etc/barnabas if systemd runs the node, or else in the folder given with `--dir`.
     """
 
     def __init__(self, folder: str | None) -> None:
@@ -39,7 +40,7 @@ class Installation:
         self.default_data = SYSTEM_DATA if self.is_system else self.folder / "data"
         self.key = self.folder / "cluster.key"
         self.applied_key = self.folder / ".applied.key"
-        """The path of a hidden copy of the cluster key that the node's files were generated from.
+        """The path of a hidden copy of the cluster key. The node's files were generated from that key.
 
         Releases up to 0.6.0 do not update this copy.
         """
@@ -147,7 +148,8 @@ class Installation:
     def find_service_user(self) -> pwd.struct_passwd | None:
         """Returns the system user that runs the node.
 
-        Returns None if that user does not exist yet, or if the node was set up with `--dir` and so runs as the caller.
+        Returns None if that user does not exist yet. Also returns None for a node set up with `--dir`, which runs as
+        the caller.
         """
         try:
             return pwd.getpwnam(SERVICE_USER) if self.is_system else None

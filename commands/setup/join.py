@@ -1,6 +1,6 @@
 """`barnabas join`: adds a node, rebuilds a node that has lost its data, or replaces a dead node.
 
-The command formats a disk only after the running cluster has responded, and the node becomes a voter only once it has
+The command formats a disk only after the running cluster has responded. The node becomes a voter only once it has
 caught up. Auto-join stays off, so that a replaced machine that comes back cannot make itself a voter again.
 """
 

@@ -92,10 +92,10 @@ def find_unapplied_variables(installation: Installation, old: ClusterKey, key: C
 def build_notice(
     installation: Installation, key: ClusterKey, before: Sequence[ClusterKey], *, is_required: bool
 ) -> list[str]:
-    """Returns the lines that ask the user to save a new copy of the cluster key, or an empty list if that is
-    unnecessary.
+    """Returns the lines that ask the user to save a new copy of the cluster key.
 
-    Saving is necessary if the CA, the backup or an alert receiver has changed, or if `is_required` is set.
+    Saving is necessary if the CA, the backup or an alert receiver has changed. `is_required` makes it necessary in any
+    case. If saving is unnecessary, the list is empty.
 
     `before` has the host's previous keys, beginning with the key that the host's files were generated from.
     """

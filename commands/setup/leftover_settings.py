@@ -1,8 +1,8 @@
 """Keeps a new node or disk from inheriting the dynamic settings of the one that it replaces.
 
 Kafka stores dynamic settings by broker id. One of them lists the paths of the cordoned log directories, which get no
-new replicas. So a new machine inherits the settings of an old one with the same id, and a new disk inherits the cordon
-of an old one at the same path.
+new replicas. So a new machine inherits the settings of an old machine with the same id. Likewise, a new disk is
+cordoned if the old disk at the same path was.
 
 A broker's dynamic settings can be changed only while it runs. So they are removed after the new node has started.
 """

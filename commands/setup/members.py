@@ -78,8 +78,9 @@ class Membership(NamedTuple):
         return complete_hosts({each.id: each.address.host for each in self.members.values()}, reported)
 
     def update_addresses(self, key: ClusterKey, without: int | None = None) -> ClusterKey:
-        """Returns a copy of the cluster key that lists the current addresses of all nodes. The node with the id
-        `without` is left out.
+        """Returns a copy of the cluster key with every node's current address.
+
+        The node whose id is `without` is left out.
         """
         endpoints = self.votes.endpoints | {each.id: each.controller_endpoints for each in self.serving}
         controllers = [own[CONTROLLER] for node, own in endpoints.items() if node != without and CONTROLLER in own]

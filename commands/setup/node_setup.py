@@ -68,8 +68,9 @@ class WantedFiles(NamedTuple):
     is_upgrade: bool = False
     forces_restart: bool = False
     forces_reminder: bool = False
-    """Whether to remind the user to save a copy of the cluster key even if its CA, backup and alert receivers stay the
-    same.
+    """Whether to always remind the user to save a copy of the cluster key.
+
+    If True, the reminder appears even if the key's CA, backup and alert receivers stay the same.
     """
 
     def with_settings(self, settings: Mapping[str, str | None]) -> WantedFiles:
@@ -117,7 +118,7 @@ class NodeSetup:
         self.was_running: Final = self.services.node.is_running()
 
     def with_key(self, key: ClusterKey) -> NodeSetup:
-        """Returns a copy of this object that uses another cluster key of the same cluster.
+        """Returns a copy of this object with a different cluster key. The key must belong to the same cluster.
 
         The copy adds its steps to the same plan as this object.
         """
@@ -341,10 +342,10 @@ class NodeSetup:
         self.start_and_wait()
 
     def finish_interrupted_restart(self) -> NodeSetup:
-        """Makes sure that the node is up if an earlier command was interrupted while restarting it.
+        """Finishes restarting the node, if an earlier command was interrupted during the restart.
 
-        Starts the node if that restart left it stopped. If it is running, waits until it responds. Continue with the
-        returned `NodeSetup`, whose `was_running` is up to date.
+        Starts the node if that restart left it stopped. If the node is running, waits until it responds. Continue with
+        the returned `NodeSetup`, whose `was_running` is up to date.
         """
         if self.was_running:
             self.wait_until_responding(str(self.node.broker_address))

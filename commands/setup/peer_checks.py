@@ -1,4 +1,4 @@
-"""The checks of `barnabas join` that use the health reports of the running nodes.
+"""The checks in `barnabas join` that use the running nodes' health reports.
 
 A machine cannot test its own firewall. So `join` learns from the other nodes' reports whether they can reach the new
 node.
@@ -32,8 +32,8 @@ def warn_of_faulty_nodes(client: Client, nodes: Iterable[int]) -> None:
 def check_own_ports(setup: NodeSetup, client: Client, *, is_new: bool) -> None:
     """Raises SetupError unless the other nodes can reach this node.
 
-    If this node is unreachable and new to the cluster (`is_new`), it is stopped before the error is raised, so that no
-    partitions are assigned to it.
+    If this node is unreachable and new to the cluster (`is_new`), the function stops it before raising the error. This
+    keeps partitions from being assigned to the node.
     """
     closed = _find_closed_ports(client, setup.node.id)
     for each in closed:

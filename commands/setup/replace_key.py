@@ -4,7 +4,7 @@ The user runs the command on each host in turn. A node trusts either the old CA 
 cluster is down during the change, until a majority of its voters have the new key.
 
 The command changes the passwords first, and restarts the nodes afterwards. The restarts close every connection that has
-logged in with an old password, even on a node that does not close such connections by itself.
+logged in with an old password. This works even on a node that does not close such connections by itself.
 """
 
 from __future__ import annotations

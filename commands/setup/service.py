@@ -70,8 +70,9 @@ def _read_pending_choice(installation: Installation) -> HistoryChoice | None:
 
 
 def _list_awaited(choice: HistoryChoice | None) -> list[str]:
-    """Returns a list with the address of the controller that this node must reach before it can start, or an empty list
-    if there is no such controller.
+    """Returns the address of the controller that this node must reach before it can start, as a one-item list.
+
+    The list is empty if there is no such controller.
 
     When the nodes' metadata logs have diverged, the user runs `barnabas keep-history` to choose the controller whose
     log is kept (`choice`). This node then waits for that controller, even if a majority of the other controllers is up.

@@ -28,7 +28,7 @@ PROGRAM: Final = (sys.executable, "-P", str(ENTRY))
 NODE_UNIT: Final = "barnabas.service"
 WATCH_UNIT: Final = "barnabas-watch.service"
 STORE_PREFIXES: Final = {"s3": "AWS_", "gs": "GOOGLE_", "az": "AZURE_"}
-"""For each URL scheme of an object store, the prefix of the environment variables that hold its credentials."""
+"""Maps each object store's URL scheme to the prefix of the environment variables with that store's credentials."""
 LOG_LINES: Final = 6
 LOG_TAIL_BYTES: Final = 16_384
 STOP_S: Final = 180.0

@@ -121,7 +121,7 @@ class ColumnPlanner:
         )
 
     def _choose_kind(self, shape: Shape, path: FieldPath, kinds: list[str]) -> str | None:
-        """Chooses the JSON kind, such as `number`, for the column of a field whose values are of several kinds.
+        """Chooses the column's JSON kind, such as `number`, for a field that has values of several kinds.
 
         The most frequent kind is normally chosen, and values of other kinds become NULL. Returns None if those other
         values are too many. The column then stays JSON.
@@ -291,8 +291,9 @@ class ColumnPlanner:
         return lambda items: f"list_transform({items}, lambda {name}: {convert(name)})"
 
     def _bind(self, convert: Callable[[str], str]) -> Callable[[str], str]:
-        """Wraps an SQL conversion so that DuckDB evaluates the conversion's argument only once, even if the SQL from
-        `convert` uses that argument several times.
+        """Wraps an SQL conversion so that DuckDB evaluates the conversion's argument only once.
+
+        This holds even if the SQL from `convert` uses the argument several times.
         """
         each = self._for_each(convert)
         return lambda value: f"{each(f'[{value}]')}[1]"

@@ -68,12 +68,13 @@ class UnionNames(NamedTuple):
     labels: Spellings
     """The labels of the branches, both with and without their namespaces."""
     fields: Spellings
-    """The names of the record fields, from all branches of the union that are records."""
+    """The field names of all record branches in the union."""
 
 
 class History:
-    """The type of a field in one schema version, with a link to the field's type in the next version that has the
-    field.
+    """A field's type in one schema version.
+
+    It links to the field's type in the next version that has the field.
     """
 
     def __init__(self, type_: FieldType, newer: History | None = None, name: str = "") -> None:

@@ -115,8 +115,9 @@ class _Loader:
         return [table.name for table in self._tables if isinstance(table, TopicTable) and not table.count]
 
     def load(self) -> str:
-        """Loads the topics and files that the query names, checks the names and types in the query, and returns the
-        query's text.
+        """Loads the topics and files that the query names, and checks the query's names and types.
+
+        Returns the query's text.
         """
         self._db.execute("set TimeZone = 'UTC'; set enable_progress_bar = false; create schema latest")
         self._db.execute(DEFINE_UNESCAPE)

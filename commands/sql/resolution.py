@@ -83,8 +83,8 @@ class Resolution:
     def branches(self) -> dict[str, Branch]:
         """The conversion for each branch of the union, by the branch's label in the writer's schema.
 
-        If the query sees the union as a struct or as the table's columns, the result also has the branches that the
-        newest schema version has added.
+        The newest schema version may have added branches. The result includes them if the query sees the union as a
+        struct or as the table's columns.
         """
         found = {label: self._branch(each) for label, each in self._history.branches.own.items()}
         if self.layout and (self.layout.is_struct or not self.path):
@@ -128,9 +128,9 @@ class Resolution:
     def _find_layout(self) -> UnionLayout | None:
         """Returns how to present an Avro union field to the query, or None if the field is not a union.
 
-        A field counts as a union if it is one in the writer's schema version or in a newer version. A field with a
-        single type counts too if the query selects that type by its name, as in `u.Sold`. Such a query may date from a
-        time when the field was a union.
+        A field counts as a union if its type is a union in the writer's schema version or any newer version. A field
+        with a single type counts too if the query selects that type by its name, as in `u.Sold`. Such a query may date
+        from a time when the field was a union.
         """
         is_union = self._history.is_ever_union
         if not is_union and (self._writer.kind is Kind.MAP or not self.usage.next_steps):

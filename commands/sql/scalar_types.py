@@ -1,4 +1,7 @@
-"""Chooses the SQL type for a field of numbers, or for a text field of a local file, by examining the field's values."""
+"""Chooses a field's SQL type by examining its values.
+
+This applies to numeric fields, and to the text fields of local files.
+"""
 
 from __future__ import annotations
 
@@ -95,7 +98,7 @@ def has_regional_dates(layouts: Counter[str]) -> bool:
 
 
 def sorts_unlike_numbers(layouts: Counter[str]) -> bool:
-    """Whether a text column mostly holds numbers, and sorting them as text would give the wrong order.
+    """Whether a text column consists mostly of numbers that would sort in the wrong order as text.
 
     `layouts` counts the values by their digit pattern (see LAYOUT). Positive numbers that all have the same pattern
     sort correctly as text.

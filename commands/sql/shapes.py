@@ -97,7 +97,7 @@ class Shape:
     is_cut: bool = False
     """Whether the object has more than FIELDS_MAX fields, so that some were not kept."""
     is_opaque: bool = False
-    """Whether the field's content is left uninspected, and stays JSON."""
+    """Whether the field stays JSON, without its content being inspected."""
     counts_from_zero: bool = False
     """Whether the field is an array that stays JSON, so that the query's subscripts for it count from 0."""
     has_unused_default: bool = False
@@ -241,7 +241,7 @@ def _is_untyped_map(type_: FieldType) -> bool:
 
 
 def _is_unnamed_recursion(field_: Resolution, usage: Usage, depth: int) -> bool:
-    """Whether the field is a recursive record, and the query names none of its nested fields.
+    """Whether the field is a recursive record whose nested fields the query never names.
 
     The nested fields of such a record are not expanded into typed columns.
     """
@@ -283,8 +283,9 @@ def merge_into(shape: Shape, other: Shape) -> None:
 
 
 def compile_check(root: Shape) -> Callable[[bytes], object]:
-    """Returns a fast check that raises ValueError unless a JSON object has only fields and types that are already
-    recorded in `root`.
+    """Returns a function that quickly checks a JSON object against `root`.
+
+    The function raises ValueError if the object has a field or a type that `root` has not recorded yet.
     """
     return msgspec.json.Decoder(_struct_type(root.fields or {})).decode
 

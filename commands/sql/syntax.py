@@ -98,8 +98,11 @@ class Query:
     def find_bounds(self, table: Node) -> Bounds:
         """Returns the bounds on partition, offset and time that the query's WHERE clause sets for a table.
 
-        A condition is used only if it compares with a constant, is joined to the other conditions by AND, and belongs
-        to a SELECT that reads no other table.
+        A condition is used only if all of these hold:
+
+        - It compares with a constant.
+        - It is joined to the other conditions by AND.
+        - It belongs to a SELECT that reads no other table.
         """
         bounds = Bounds()
         select = next((each for each in self.nodes if each.get("from_table") is table), {})

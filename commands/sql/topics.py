@@ -38,8 +38,8 @@ class TopicTable(Table):
         self._resolutions: dict[tuple[SchemaId, str | None], tuple[Resolution, bool]] = {}
         """A cache by (schema id, Protobuf message name).
 
-        Each value holds the conversion to the newest schema version, and whether values must be inspected because the
-        schema does not fix all their types.
+        Each value is a pair. The first item is the conversion to the newest schema version. The second says whether
+        values must be inspected, because the schema leaves some of their types open.
         """
         self._disagreements: set[str] = set()
         self._undecoded: Counter[tuple[str, str]] = Counter()
@@ -113,11 +113,10 @@ class TopicTable(Table):
             )
 
     def _count_missed_tombstones(self) -> int:
-        """Counts the keys whose latest record is a tombstone, but which also have an earlier record that compaction
-        will not delete.
+        """Counts the deleted keys that still have an earlier record which compaction will not remove.
 
-        Compaction compares key bytes within one partition. So it misses the earlier record if the tombstone is in
-        another partition, or if the tombstone's key is encoded differently.
+        A key is deleted if its latest record is a tombstone. Compaction compares key bytes within one partition. So it
+        misses the earlier record if the tombstone is in another partition or encodes the key differently.
         """
         query = f"""select count(*) from (
             select 1 from (

@@ -1,8 +1,7 @@
 """Decides how the values of an Avro union are presented to a query: as columns, a struct, a scalar or JSON. Does no
 I/O.
 
-- If the union is the Kafka record's whole value, the table has a column for each field of each branch that is an Avro
-  record.
+- If the union is the Kafka record's whole value, the fields of the union's record branches become the table's columns.
 - If the query selects a part of a union field `u`, as in `u.total` or `u.Sold.total`, then `u` is a struct. The struct
   has the fields of all record branches (`total`), and the branches that the query names (`Sold`).
 - If the query uses `u` as a whole, as in `u` or `u->>'total'`, then `u` is a scalar if all its branches are scalars.

@@ -20,7 +20,7 @@ _SORTING: Final = re.compile(
 )
 _MATCHING: Final = re.compile(r"!?~~[*~]?|.*like.*|regexp_.*|starts_with|ends_with|contains|lower|upper|len|length")
 _PASSING: Final = re.compile(r"unnest|first|last|any_value|list|ifnull|nullif|->|.*_extract|map_values")
-"""Matches the names of SQL functions that return a column's value, or a part of it, with its type unchanged."""
+"""Matches the SQL functions, by name, that return all or part of a column's value without changing its type."""
 
 
 @dataclass

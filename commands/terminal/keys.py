@@ -33,7 +33,7 @@ def pressed_keys() -> Iterator[Callable[[float], str]]:
 
 @contextmanager
 def preserve_terminal_mode(terminal: int) -> Iterator[None]:
-    """Saves the terminal's mode, such as whether it echoes input, and restores that mode when the block ends."""
+    """Saves the terminal's mode, such as its echo setting, and restores the mode when the block ends."""
     import termios
 
     restore = partial(termios.tcsetattr, terminal, termios.TCSADRAIN, termios.tcgetattr(terminal))

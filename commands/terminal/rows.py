@@ -113,9 +113,9 @@ def show_details(
 ) -> None:
     """Prints objects that contain lists of rows, such as a topic with its partitions.
 
-    JSON has one line per object, including its lists. A terminal shows the `facts` columns as one name and value per
-    line, followed by a table for each non-empty list. `lists` maps the key of each list in an object to the columns of
-    that list's table.
+    JSON has one line per object, including its lists. A terminal first shows the `facts` columns, with one name and
+    value per line. Then it shows a table for each non-empty list. `lists` has the columns for each of these tables, by
+    the list's key in the object.
     """
     if form is not OutputMode.TABLE:
         _print_lines(things, form)

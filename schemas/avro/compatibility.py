@@ -140,7 +140,7 @@ class _Comparison:
         ]
 
     def _candidates(self, union: Type, writer: Type) -> list[Type]:
-        """Returns the branches of the reader's union whose name or kind matches the writer's type.
+        """Returns the branches in the reader's union that match the writer's type by name or kind.
 
         The branches are looked up in an index, so that comparing unions of thousands of records takes only linear time.
         """

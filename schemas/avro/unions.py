@@ -27,7 +27,7 @@ from schemas.json_values import NON_FINITE, is_number, keeps_digits
 
 Writer: TypeAlias = Callable[[Output, Any, int], None]
 _Fits: TypeAlias = dict[int, bytearray]
-"""Maps the index of each union branch that a value fits to the value's bytes when encoded with that branch."""
+"""The encodings of one value, by union branch index. There is an entry for each branch that the value fits."""
 
 _NUMBERS = (int, float, Decimal)
 _CLASSES: dict[str, tuple[type, ...]] = {
@@ -40,7 +40,7 @@ _CLASSES: dict[str, tuple[type, ...]] = {
     **dict.fromkeys(("string", "enum"), (str,)),
     **dict.fromkeys(("bytes", "fixed"), (str, bytes)),
 }
-"""The Python classes of the JSON values that each kind of Avro type accepts."""
+"""Maps each kind of Avro type to the JSON values that it accepts, given as Python classes."""
 _FOR_INTEGERS = ("int", "long", "time", "decimal", "double", "float")
 _FOR_FRACTIONS = ("double", "float", "decimal", "int", "long", "time")
 

@@ -196,8 +196,8 @@ class _Validation:
     def _branches(self, schemas: list[Node], value: Any, seen: Seen, enough: int) -> int:
         """Returns how many of the subschemas in `schemas` the value matches. Counting stops at `enough`.
 
-        If the value matches none, raises the MismatchError of the subschema that failed deepest inside the value,
-        because that error is the most informative.
+        If the value matches none, raises the MismatchError from the subschema that failed deepest inside the value.
+        That error is the most informative.
         """
         fitting = 0
         farthest = MismatchError("fits no branch of the schema", value)

@@ -1,4 +1,4 @@
-"""Parses, prints and compares Protobuf schemas (proto2 and proto3), and encodes and decodes their values. Start with
+"""Parses, prints and compares Protobuf schemas (proto2 and proto3). Also encodes and decodes their values. Start with
 `schema.py`.
 
 A schema comes as the text of a .proto file (`parser.py`) or as a FileDescriptorProto in base64 (`from_descriptor.py`).

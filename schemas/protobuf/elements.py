@@ -107,7 +107,7 @@ class Message(Scope):
     extensions: list[Ranges] = field(default_factory=list)
 
     def all_fields(self) -> Iterator[tuple[Field, Block | None]]:
-        """Yields each field of the message with its oneof, or with None if it is in no oneof."""
+        """Yields (field, oneof) for each field of the message. The oneof is None if the field is not in one."""
         yield from ((each, None) for each in self.fields)
         yield from ((each, oneof) for oneof in self.oneofs for each in oneof.fields)
 

@@ -1,4 +1,4 @@
-"""Builds the Protobuf descriptors of a schema and of the .proto files that it depends on."""
+"""Builds the Protobuf descriptors for a schema and its .proto dependencies."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def serialize_descriptor(unit: Unit, references: Mapping[str, Unit]) -> bytes:
 
 
 def descriptors(unit: Unit, references: Mapping[str, Unit]) -> Iterator[Any]:
-    """Returns the FileDescriptorProtos of a schema and of all files that it needs.
+    """Returns a FileDescriptorProto for the schema, and one for each file that the schema needs.
 
     Each file comes after its dependencies, so the schema's own file is last.
     """

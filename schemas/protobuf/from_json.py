@@ -1,8 +1,8 @@
 """Sets the fields of a Protobuf message from JSON, following Protobuf's JSON mapping.
 
-The `protobuf` library's `json_format` is not used, because it rounds integers by reading them as floats, silently skips
-characters that are not Base64, and omits the field's path from its errors. This module rejects input that it cannot
-convert exactly, and names the field in the error.
+The `protobuf` library's `json_format` is not used, for three reasons. It rounds integers by reading them as floats. It
+silently skips characters that are not Base64. And it omits the field's path from its errors. This module rejects input
+that it cannot convert exactly, and names the field in the error.
 """
 
 from __future__ import annotations

@@ -312,8 +312,9 @@ class OptionNormalizer:
 
 
 def _normal_number(text: str) -> str:
-    """Normalizes a numeric literal as Java's `DecimalFormat` does: in base 10, without an exponent, and with at most
-    three digits after the point.
+    """Normalizes a numeric literal as Java's `DecimalFormat` does.
+
+    The result is in base 10, has no exponent, and has at most three digits after the point.
     """
     if _OCTAL.fullmatch(text) or _HEXADECIMAL.fullmatch(text):
         return str(int(text, 8 if _OCTAL.fullmatch(text) else 16))

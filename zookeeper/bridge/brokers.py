@@ -6,9 +6,9 @@
     /controller         {"version":1,"brokerid":1,"timestamp":"..."}
     /controller_epoch   how many bridges have worked here so far
 
-The znodes of brokers and controller are ephemeral, as Kafka's were, so they disappear when the bridge stops, and no
-tool reads an outdated list. /controller names the quorum leader if that node is also a broker. Otherwise /controller
-names a live broker, and keeps naming the same broker for as long as possible.
+The broker and controller znodes are ephemeral, as Kafka's were. So they disappear when the bridge stops, and no tool
+reads an outdated list. /controller names the quorum leader if that node is also a broker. Otherwise /controller names a
+live broker, and keeps naming the same broker for as long as possible.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Reads a snapshot of the cluster from its brokers.
 
-DescribeConfigs responses are large, because they contain all settings of a topic or broker. So settings are cached, and
-a poll reads them only for the topics and brokers that are new or that the bridge has just altered. To notice changes by
-other clients, each poll also rereads the settings of some of the rest, in rotation.
+DescribeConfigs responses are large, because they contain all settings of a topic or broker. So settings are cached. A
+poll reads them for a topic or broker only if it is new, or if the bridge has just altered it. To notice changes by
+other clients, each poll also rereads the settings of some other topics and brokers, in rotation.
 """
 
 from __future__ import annotations

@@ -4,10 +4,10 @@
     /config/topics/NAME, /config/brokers/ID, /config/users/NAME, /config/users/NAME/clients/NAME, /config/clients/NAME,
     /config/ips/ADDRESS, with <default> for the defaults
 
-A tool reads such a znode, changes a setting, and writes the whole znode back. To find out which settings the tool has
-changed, the bridge compares the znode with the copy that it keeps under the znode SEEN. The bridge sends the changed
-settings to the cluster, where they override the current values. For all other settings, the cluster's values are
-written to the znode.
+A tool reads such a znode, changes a setting, and writes the whole znode back. The bridge keeps a copy of each znode
+under the znode SEEN. Comparing the two shows which settings the tool has changed. The bridge sends the changed settings
+to the cluster, where they override the current values. For all other settings, the cluster's values are written to the
+znode.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ def read_config(tree: Tree, path: str) -> dict[str, str]:
 def plan_configs(paths: Iterable[str], cluster: Snapshot, tree: Tree) -> Plan:
     """Plans how to synchronize settings and quotas between the cluster and ZooKeeper.
 
-    `paths` are the config znodes that may have changed, in ZooKeeper or in the cluster.
+    `paths` are the config znodes that may have changed on either side.
     """
     plan = Plan()
     new: set[str] = set()

@@ -118,7 +118,7 @@ class Session:
         return Tree({**topics, **dict(self.get([CLUSTER_ID, CONTROLLER, *ids, BRIDGE]))})
 
     def check(self, cluster_id: str, tree: Tree) -> None:
-        """Raises BridgeError if `tree` has znodes of Apache Kafka or of another cluster."""
+        """Raises BridgeError if `tree` has znodes that belong to Apache Kafka or another cluster."""
         try:
             self._check(cluster_id, tree)
         except BridgeError:

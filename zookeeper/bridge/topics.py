@@ -38,8 +38,7 @@ NO_LEADER: Final = -1
 def plan_topics(names: Iterable[str], cluster: Snapshot, tree: Tree, epoch: int) -> Plan:
     """Plans how to synchronize topics between the cluster and ZooKeeper.
 
-    `names` are the topics that may have changed, in ZooKeeper or in the cluster, and `epoch` is the bridge's controller
-    epoch.
+    `names` are the topics that may have changed on either side. `epoch` is the bridge's controller epoch.
     """
     plan = Plan()
     for name in names:

@@ -81,7 +81,7 @@ def ancestors(path: str) -> Iterator[str]:
 
 
 def write_if_changed(tree: Tree, path: str, data: bytes, *, is_ephemeral: bool = False) -> Iterator[Change]:
-    """Yields the change that creates or updates a znode with `data`, unless the znode already has that data."""
+    """Yields the change that creates or updates a znode with `data`. Yields nothing if the znode is up to date."""
     node = tree.get(path)
     if node is None:
         yield Change(path, data, None, is_ephemeral)

@@ -14,7 +14,7 @@ running process. Start with `serving.py`.
 Three rules prevent a split cluster:
 
 - A node with an empty disk joins a cluster only after a running leader has acknowledged the node's current process.
-- A node with an empty disk founds a cluster only by a conditional write of the roster, and only if no node with data
-  has appeared for a while. The new cluster has a new id, so Raft rejects all nodes of an earlier cluster.
+- A node with an empty disk founds a cluster only if no node with data has appeared for a while. It founds the cluster
+  by a conditional write of the roster. The new cluster has a new id, so Raft rejects all nodes of an earlier cluster.
 - A node with data never switches to another cluster, and nothing here deletes data.
 """

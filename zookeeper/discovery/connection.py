@@ -85,7 +85,7 @@ class ZooKeeperConnection:
         self._root = f"/{chroot.strip('/')}".rstrip("/")
         self._client: KazooClient | None = None
         self._version: int | None = None
-        """The version of the znode that lists the cluster's members, as of the last poll.
+        """The znode version of the cluster's member list, as read by the last poll.
 
         None if the znode was missing.
         """

@@ -1,7 +1,7 @@
 """Decides whether a starting node founds a cluster, joins one, waits, or refuses to start.
 
-The decision depends on the node's disk and on the contents of ZooKeeper. A node refuses to start if its id is in use,
-or if the ZooKeeper path belongs to Apache Kafka or to another cluster.
+The decision depends on the node's disk and on the contents of ZooKeeper. A node refuses to start if its id is in use.
+It also refuses if the ZooKeeper path belongs to Apache Kafka or another cluster.
 
 A node without `broker.id` is assigned an id above `reserved.broker.max.id`. If such a node loses its disk, it is
 recognized by its advertised address, and gets the same id again. This does not work if that address has changed, or is
@@ -139,7 +139,7 @@ def why_abandoned() -> str:
 
 
 def is_taken(view: View, cluster_id: str) -> bool:
-    """Whether Apache Kafka, or a Barnabas cluster other than `cluster_id`, uses this ZooKeeper path.
+    """Whether this ZooKeeper path is used by Apache Kafka or by a Barnabas cluster other than `cluster_id`.
 
     The answer is based on Kafka's znodes, such as /cluster/id. It is needed if the path has no Barnabas member list.
     """

@@ -5,8 +5,7 @@ and so all voters begin with the same committed records.
 
 A cluster may be migrated, rolled back and migrated again. Its epoch keeps growing throughout. A migration gives the
 snapshot an epoch one above the controller epoch in ZooKeeper. A rollback (`--undo`) writes the last KRaft epoch back to
-ZooKeeper as the controller epoch. So of two snapshots or metadata logs, the one with the higher epoch is always the
-more recent.
+ZooKeeper as the controller epoch. So a higher epoch always means a more recent snapshot or metadata log.
 """
 
 from __future__ import annotations

@@ -59,7 +59,7 @@ class Departure(NamedTuple):
     ZooKeeper has only the metadata from the time of the migration, and the KRaft nodes may have run since.
 
     KRaft nodes do not register in ZooKeeper, so the command looks for them at the old brokers' addresses. If something
-    responds there, and the old broker is not registered in ZooKeeper, it is assumed to be a KRaft node.
+    responds at the address of a broker that is not registered in ZooKeeper, the command takes it for a KRaft node.
     """
 
     since: str
@@ -244,7 +244,7 @@ def give_up(address: str, login: Login, echo: Echo) -> None:
 
 
 def _split_configs(configs: Sequence[Path]) -> tuple[list[NodeConfig], list[OldBroker]]:
-    """Reads property files, and returns the configurations of new nodes and of old brokers as separate lists."""
+    """Reads property files, and returns two lists: (the new nodes' configurations, the old brokers' configurations)."""
     nodes, brokers = [], []
     for file in configs:
         try:

@@ -109,7 +109,8 @@ class ZooKeeper:
         """Tries to create /controller as a persistent znode, which locks old brokers out. Returns True on success.
 
         It fails if the znode already exists with other data. It also fails if /controller_epoch no longer has the
-        version `controller_epoch_version`, which means that a controller has been elected in the meantime.
+        version `controller_epoch_version`. A different version means that a controller has been elected in the
+        meantime.
         """
         with _translate_errors(self.address):
             known = {CONTROLLER_EPOCH: controller_epoch_version} if controller_epoch_version >= 0 else {}

@@ -49,10 +49,10 @@ def find_log(files: ReadableFiles, path: str) -> str:
 
 
 def longest_log(files: ReadableFiles, paths: Sequence[str], controllers: int) -> MetadataLog:
-    """Returns the most up-to-date of the controllers' metadata logs, which has all committed records.
+    """Returns the most up-to-date metadata log among the controllers' logs. That log has all committed records.
 
-    Raises MigrationError if the logs are not from a majority of the controllers, or if a running node is using one of
-    the logs.
+    Raises MigrationError unless the logs come from a majority of the controllers. Also raises it if a running node is
+    using one of the logs.
     """
     found = {}
     for path in paths:

@@ -160,8 +160,8 @@ def user_nodes(
 ) -> Iterator[tuple[str, bytes]]:
     """Yields (path, data) for the config znode of each user, client or IP address that has quotas or SCRAM credentials.
 
-    An existing znode is also yielded if its quotas and credentials were deleted after the migration, so that the
-    rollback deletes them in ZooKeeper too. Settings that are neither quotas nor credentials stay in the znode.
+    Quotas and credentials may have been deleted after the migration. Their existing znode is then yielded too, so that
+    the rollback also deletes them in ZooKeeper. Settings that are neither quotas nor credentials stay in the znode.
     """
     configs: dict[str, dict[str, str]] = {}
     for path, _ in entities(tree):

@@ -29,7 +29,7 @@ No broker may have this id, or that broker would consider itself the controller.
 def claim(snapshot: str, voters: Iterable[Voter] = ()) -> bytes:
     """Returns the data that a migration writes to /controller, to lock old brokers out.
 
-    The data records the name of the metadata snapshot that the migration wrote, and the `voters` of the new quorum.
+    The data records the name of the migration's metadata snapshot, and the new quorum's `voters`.
     """
     controllers = ",".join(map(str, voters))
     return write_object(

@@ -56,7 +56,7 @@ class Lag(msgspec.Struct, kw_only=True):
 
 
 class Uncommitted(msgspec.Struct, kw_only=True):
-    """A partition that has records, and in which the group has committed no offset."""
+    """A partition that has records, but no committed offset from the group."""
 
     partition: str
     records: int
@@ -102,7 +102,7 @@ class GroupFacts(msgspec.Struct, kw_only=True):
     reason: str | None = None
     """The reason for the group's last rebalance. Only a Barnabas coordinator reports it."""
     topics: list[str] = []
-    """The topics in which the group has offsets, or to which its members subscribe."""
+    """The topics that the group has offsets for, plus those that its members subscribe to."""
     lags: list[Lag] = []
     uncommitted: list[Uncommitted] = []
     unavailable: list[str] | UnsetType = UNSET

@@ -1,4 +1,8 @@
-"""Checks for groups and queues whose records wait too long, and for unread records that retention will soon delete."""
+"""Checks for two kinds of lag problems.
+
+- A group's or queue's records wait too long.
+- Retention will soon delete unread records.
+"""
 
 from __future__ import annotations
 

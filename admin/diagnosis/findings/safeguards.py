@@ -158,7 +158,7 @@ def _recover_records(case: Case) -> str:
 def _keep_one_history(case: Case) -> str:
     """Returns the remedy for a partition whose replicas have different records.
 
-    This general remedy is for the case that `doctor` has no comparison that shows which replicas differ.
+    This is the general remedy. It is used when `doctor` has no comparison to tell it which replicas differ.
     """
     return join_steps(
         advise("compare the replicas", case.command("cluster", "scrub")),
@@ -252,7 +252,7 @@ REMEDIES: Final[dict[str, tuple[Severity, Callable[[Case], str]]]] = {
 }
 assert REMEDIES.keys() == set(Reason)
 _BLOCKED_IN_0_3: Final = "readers of this replica stop at"
-"""The phrase with which a broker of release 0.3 reports that consumers cannot read past some offset of a replica."""
+"""A phrase in the reports of release 0.3 brokers. It means that consumers cannot read a replica past some offset."""
 _OF_LATER_RELEASE: Final = (Severity.WARNING, lambda case: f"search the log of broker {case.broker} for 'Safeguard'")
 
 

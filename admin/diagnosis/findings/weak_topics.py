@@ -1,6 +1,6 @@
 """Finds topics that are less durable than the defaults of a cluster from `barnabas init`.
 
-A topic is not reported if the operator has accepted its lower durability. Each topic has its own finding, so that
+A topic is not reported if the operator has accepted its lower durability. Each topic has its own finding. That way,
 `doctor --watch` sends an alert for a newly affected topic even while other topics are already reported.
 
 If the nodes have different defaults, topics are compared with the least durable default. For example, a node that has

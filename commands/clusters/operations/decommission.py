@@ -97,8 +97,8 @@ class _Decommission:
     def _verify(self, votes: VoteRemoval) -> list[int]:
         """Checks once more that the decommissioned nodes have no replicas, and raises ClientError if they do.
 
-        Returns the ids of the other nodes that run in the same system service as a decommissioned node, and so would
-        stop with it.
+        Returns the ids of the other nodes that would stop too, because they share a system service with a
+        decommissioned node.
         """
         nodes = set(self._nodes)
         state = retry(self._client, lambda: observe_for_stop(self._client, nodes))
@@ -161,7 +161,7 @@ class _Decommission:
         return moves
 
     def _remaining(self, found: Observation) -> list[TopicPartition]:
-        """Returns the partitions that still have a replica on the nodes or in the directory being decommissioned."""
+        """Returns the partitions that still have a replica on the nodes or log directory being decommissioned."""
         layout = found.layout
         return [
             name

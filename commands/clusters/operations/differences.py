@@ -73,10 +73,9 @@ def run(options: argparse.Namespace) -> int:
 
 
 def select_reports(client: Client, reported: ReportedDifferences, names: Sequence[str]) -> Reports:
-    """Selects the brokers' reports of differences between replicas, for the partitions in `names`, or for all
-    partitions if `names` is empty.
+    """Selects the brokers' reports about differing replicas, for the partitions in `names`.
 
-    Warns about brokers that did not respond, or that cannot compare replicas.
+    An empty `names` selects all partitions. Warns about brokers that did not respond, or that cannot compare replicas.
     """
     if reported.silent:
         warn(f"further differences may be known only to {describe_brokers(reported.silent)}, without a response")

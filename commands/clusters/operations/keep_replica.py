@@ -128,7 +128,7 @@ class _Planner:
         self._chosen = chosen
         self._moving = reassignments(client)
         self._needed = Counter[tuple[int, str]]()
-        """The bytes of disk space that the planned copies of replicas need, by (broker, log directory).
+        """The disk space in bytes that the planned replica copies need, by (broker, log directory).
 
         The size of the replica's old log is not subtracted, because the broker keeps the old log beside the copy.
         """
@@ -169,9 +169,9 @@ class _Planner:
     def _must_discard(self, broker: int, reply: RecopyReply, size: int) -> bool:
         """Whether `broker` must delete its old log of the partition to make room for a copy of the chosen replica.
 
-        `size` is the bytes needed for this copy and for the copies that are already planned in the same log directory.
-        Deleting the old log requires --discard, and a broker whose release supports that option. Raises CannotKeepError
-        if there is no room and the old log cannot be deleted.
+        `size` is the space needed in bytes. It covers this copy, plus the copies already planned in the same log
+        directory. Deleting the old log requires --discard, and a broker whose release supports that option. Raises
+        CannotKeepError if there is no room and the old log cannot be deleted.
         """
         if reply.usable_bytes is None or size <= reply.usable_bytes:
             return False
@@ -208,13 +208,14 @@ def _describe_holders(works: Sequence[PartitionWork]) -> list[str]:
 
 
 def _wait_until_equal(client: Client, resolved: Mapping[TopicPartition, int], attempts: Attempts) -> None:
-    """Waits until the brokers stop reporting differences between the replicas of the repaired partitions.
+    """Waits until the brokers stop reporting that the repaired partitions' replicas differ.
 
     `resolved` maps each repaired partition to the offset at which its replicas differed.
 
-    After a successful repair, brokers may still report a difference at that offset or a later one, until they have
-    compared the replicas again. So the function keeps waiting as long as the reports change. If they stay the same for
-    a while, it gives up, and records a failure in `attempts` for each partition that is still reported.
+    Even after a successful repair, brokers may report a difference at that offset or a later one. Such a report lasts
+    until they have compared the replicas again. So the function keeps waiting as long as the reports change. If they
+    stay the same for a while, it gives up, and records a failure in `attempts` for each partition that is still
+    reported.
     """
     rows: list[ReplicaDifference] = []
     changed_s, line_due_s = 0.0, time.monotonic() + LINE_INTERVAL_S

@@ -91,8 +91,7 @@ def _report(moves: Moves, left: int, *, is_stalled: bool) -> None:
 def _unfinished(client: Client, moves: Moves, alive: Collection[int]) -> tuple[Moves, int, set[int]]:
     """Checks the progress of replica moves.
 
-    Returns the unfinished moves, the number of bytes left to copy, and the ids of the destination brokers whose disks
-    are full.
+    Returns a tuple: (the unfinished moves, the bytes left to copy, the ids of the destination brokers with full disks).
     """
     reassigning = retry(client, lambda: reassignments(client))
     moves = {each: move for each, move in moves.items() if each in reassigning or move.relocated}

@@ -96,10 +96,10 @@ def build_call(topic_id: Uuid, partition: Partition, offset: int) -> RecopyLog:
 
 
 def keep_side(client: Client, work: PartitionWork) -> Iterator[Row]:
-    """Makes the differing replicas of a partition copy the replica that the user chose to keep, and yields a result row
-    for each broker.
+    """Makes a partition's differing replicas copy the replica that the user chose to keep.
 
-    After a failure, the chosen replica stays the preferred leader, so that consumers keep reading from it.
+    Yields a result row for each broker. After a failure, the chosen replica stays the preferred leader, so that
+    consumers keep reading from it.
     """
     is_reordered = work.plan.order != work.before.replicas
     if is_reordered:
@@ -119,12 +119,12 @@ def keep_side(client: Client, work: PartitionWork) -> Iterator[Row]:
 
 
 def _discard_logs(client: Client, work: PartitionWork) -> None:
-    """Makes the brokers in `work.discarded` delete their logs of the partition, by removing their replicas from the
-    partition and then adding them again.
+    """Makes the brokers in `work.discarded` delete their logs of the partition.
 
-    All these replicas are removed at once, rather than one by one. While any replica differs from the leader, uploads
-    to tiered storage are paused, and the leader's local log cannot shrink. A replica that was added again during that
-    time would have to copy the leader's whole local log, which may be too large.
+    This is done by removing their replicas from the partition, and then adding the replicas again. They are all removed
+    at once, rather than one by one. While any replica differs from the leader, uploads to tiered storage are paused,
+    and the leader's local log cannot shrink. A replica added back during that time would have to copy the leader's
+    whole local log, which may be too large.
     """
     name, replicas = work.name, work.before.replicas
     remaining = [each for each in work.plan.order if each not in work.discarded]

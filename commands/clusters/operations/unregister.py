@@ -1,6 +1,4 @@
-"""`barnabas cluster unregister`: removes the registration of a stopped broker, or of a controller that is not a
-voter.
-"""
+"""`barnabas cluster unregister`: unregisters a stopped broker or a non-voting controller."""
 
 from __future__ import annotations
 

@@ -75,7 +75,7 @@ def watch_for_rejoining(client: Client, nodes: Set[int]) -> set[int]:
 
 
 def joins_automatically(client: Client, node: int) -> bool | None:
-    """Whether the node has controller.quorum.auto.join.enable set, or None if the node cannot be asked."""
+    """Whether the node has controller.quorum.auto.join.enable set. Returns None if the node cannot be asked."""
     value = _read_setting(client, node, AUTO_JOIN)
     return None if value is None else value == "true"
 

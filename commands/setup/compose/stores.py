@@ -43,8 +43,9 @@ def write_stores(folder: Path, key_file: Path, hosts_by_name: Mapping[str, Seque
 
 
 def _renew(store: Path, ca: x509.Certificate, key_file: Path) -> None:
-    """Reissues a key store whose certificate would expire before the CA's certificate does, so that nobody has to
-    remember to renew the key store.
+    """Reissues a key store if its certificate would expire before the CA's certificate.
+
+    That way, nobody has to remember to renew the key store.
     """
     certificate = _read_certificate(store)
     expiry = certificate.not_valid_after_utc

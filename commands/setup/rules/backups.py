@@ -56,12 +56,12 @@ def read_reported(settings: Mapping[str, str]) -> ReportedBackup:
 
 
 def select_running(keys: Sequence[ClusterKey], running: Sequence[ReportedBackup]) -> list[ClusterKey]:
-    """Returns those of the cluster `keys` whose backup URL and secret are in use on a running node.
+    """Returns the cluster keys from `keys` whose backup URL and secret are in use on a running node.
 
     The returned keys can name different backups, if some nodes have switched to a new backup and others have not.
 
-    If none of the keys matches, the result is a copy of the newest key in which the backup URL is replaced by the
-    nodes' URL. Raises SetupError instead if the backup at that URL may need a secret or credentials that the key lacks.
+    If no key matches, the result is a copy of the newest key, with the nodes' backup URL in place of its own. But the
+    backup at that URL may need a secret or credentials that the key lacks. In that case, raises SetupError.
     """
     if matching := [key for key in keys if any(each.matches(key) for each in running)]:
         return matching

@@ -29,9 +29,10 @@ def check_own_data(node: NodeSpec, identity: MetaProperties, cluster_id: str) ->
 
 
 def check_id(node: NodeSpec, cluster: Membership, *, is_running: bool, has_data: bool) -> None:
-    """Raises SetupError if the node cannot join with its id, for example because another machine runs with that id.
+    """Raises SetupError if the node cannot join with its id.
 
-    `is_running` and `has_data` describe the node on this host.
+    For example, another machine may be running with that id. `is_running` and `has_data` describe the node on this
+    host.
     """
     registered = cluster.members.get(node.id)
     is_this_node = is_running and (
@@ -55,8 +56,8 @@ def check_same_history(
 ) -> None:
     """Raises SetupError if the node's data is from before the cluster was restored.
 
-    Such a node can never join, even though its cluster id still matches after a restore. `generation` is the id of the
-    last restore that the node's metadata log knows of, or None if the node has no metadata yet.
+    Such a node can never join, even though its cluster id still matches after a restore. `generation` identifies the
+    last restore recorded in the node's metadata log. It is None if the node has no metadata yet.
     """
     generations = {each.settings.get(GENERATION, "") for each in cluster.serving}
     if generation is not None and generations - {"", generation}:
@@ -125,7 +126,8 @@ def find_voters_on_same_machine(node: NodeSpec, cluster: Membership) -> list[int
 
 
 def find_only_copies(node_id: int, topics: Sequence[Topic]) -> list[str]:
-    """Returns the topics that would lose records if the node rejoined with an empty disk, because the node has the only
-    up-to-date replica of one of their partitions.
+    """Returns the topics that would lose records if the node rejoined with an empty disk.
+
+    In each of these topics, the node has the only up-to-date replica of some partition.
     """
     return [topic.name for topic in topics if any(each.heirs == [node_id] for each in topic.partitions)]

@@ -106,8 +106,8 @@ def choose_restored_key(saved: ClusterKey, own: ClusterKey, backup_serial: int, 
     """Returns the cluster key for a restored cluster. This is normally `saved`, the key that the user has saved.
 
     But `replace-key` may have run after the user saved that key. The saved CA may then have leaked, and must not be
-    used. Each `replace-key` raises the key's serial number, so this case shows as a higher serial number in the backup
-    (`backup_serial`) or in the key on this host (`own`).
+    used. Each `replace-key` raises the key's serial number. So in this case, the backup (`backup_serial`) or the key on
+    this host (`own`) has a higher serial number than `saved`.
 
     The result is then a copy of `saved` with another CA. It gets the CA of `own` if that key is at least as new as the
     backup. Otherwise it gets the CA of `unused`, a newly generated key.

@@ -65,7 +65,7 @@ def complete_old_file(present: Mapping[str, str], carried: ClusterSettings) -> d
 
 
 def select_common(nodes: Mapping[int, ClusterSettings]) -> dict[str, str | None]:
-    """Merges the settings of several nodes, and leaves out the settings that only some of the nodes have.
+    """Merges the settings of several nodes, and leaves out any setting that some of the nodes lack.
 
     Retention and durability settings are the exception: they are included even if only one node has them.
     """

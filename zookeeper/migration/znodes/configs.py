@@ -54,7 +54,7 @@ def write_config(config: Mapping[str, str]) -> bytes:
 
 
 def read_configs(tree: Tree, brokers: Collection[int], secrets: Secrets) -> dict[ConfigResource, dict[str, str]]:
-    """Returns the dynamic settings of all topics, of the given brokers, and of the broker defaults.
+    """Returns the dynamic settings for all topics and the given brokers, and the dynamic defaults for all brokers.
 
     Raises MigrationError if a password cannot be decrypted.
     """
