@@ -9,9 +9,12 @@
 - Node 0 has the configured `process.roles`, and the others are only brokers. A host fails as a whole, so it should have
   only one voter.
 
-Without a server.properties, internal topics get Apache Kafka's default replication factor if there are enough nodes. A
-derived value still counts as a default if the user has not set its key. The functions are pure: they take a NodeConfig,
-and return settings. Apache Kafka has no counterpart.
+Without a server.properties, internal topics get Apache Kafka's default replication factor if there are enough nodes.
+
+If the user has not set a key, the node treats the value that this module derives for it as a default, not as the user's
+choice.
+
+The functions are pure: they take a NodeConfig, and return settings. Apache Kafka has no counterpart.
 """
 
 from __future__ import annotations

@@ -41,8 +41,9 @@ in only one way: a lookup arrives on a connection that has also carried records.
 other connections, and may be five minutes apart. This time is long enough to cover them too.
 """
 PERIOD_S: Final = 900.0
-"""The unit of time for remembering refused requests, in seconds. Each kind of refusal is remembered for a number of
-these periods (`kept_periods`). If `barnabas.lag.stuck.ms` is shorter, that setting is used as the period instead."""
+"""The length of one period, in seconds. A refused request is remembered for several periods (`kept_periods`).
+
+If `barnabas.lag.stuck.ms` is shorter, that setting is the length of a period instead."""
 
 
 class _Rule(NamedTuple):

@@ -68,8 +68,8 @@ class LogReports(msgspec.Struct, frozen=True, array_like=True):
     time_ms: int
     """The broker's wall-clock time when it made this report.
 
-    The clock may have been set back. So the value is never earlier than the newest record in the broker's replicas of
-    the coordinators' topics, such as `__consumer_offsets`.
+    If the clock has been set back, the broker reports a later time instead: that of the newest record in its replicas
+    of the coordinators' topics, such as `__consumer_offsets`.
     """
     logs: list[LogReport]
 

@@ -123,8 +123,8 @@ def mark_removed(result: Result, offset: int, own_difference: int | None) -> Res
     `result`, the result of reading the replica at `offset`.
 
     `own_difference` is the offset at which this replica's record was found to differ from another replica's, or None.
-    Only at that offset is it certain that the replica once had a record. At any other offset, a missing record may
-    never have been there, for example in a freshly copied log.
+    A record counts as removed only if `offset` equals `own_difference`, because the replica is known to have had a
+    record there. At any other offset, a missing record may never have been there, for example in a freshly copied log.
     """
     is_truncated = isinstance(result, Bounds) and offset >= result.log_end_offset
     is_removed = offset == own_difference and _lacks_offset(result, offset) and not is_truncated

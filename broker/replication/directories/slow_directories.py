@@ -30,11 +30,11 @@ SLOW_FOR_FACTOR: Final = 10
 SLOW_FOR_S: Final = 5.0
 """The longest time that a log directory counts as slow after its last slow write.
 
-A slow write marks its directory as slow for SLOW_FOR_FACTOR times the write's duration: 0.3 s for a write of 30 ms. The
-periods of several slow writes add up, but end at most SLOW_FOR_S after the last write.
+A slow write marks its directory as slow for SLOW_FOR_FACTOR times the write's duration: 0.3 s for a write of 30 ms.
+Each further slow write extends the mark in the same way, to at most SLOW_FOR_S from now.
 
-The periods are kept short because a slow directory's writes run on a thread. There, a small write takes three times as
-much CPU time as on the event loop.
+While a directory is marked, its writes run on a thread. There, a small write takes three times as much CPU time as on
+the event loop, so the mark should end soon.
 """
 WAITS_SAMPLE_S: Final = 0.001
 """How long a reading of `ThreadWaits` is reused on the event loop.

@@ -144,8 +144,8 @@ class ClassicRebalancer:
         retry the interrupted reset after the rebalance, and skip to the end of the log. So the join phase is extended
         by `RESET_WAIT_MS`, which lets the resets finish first.
 
-        The join phase is not extended if a partition lacks a committed offset. The group may start reading that
-        partition at its end after the rebalance, so a longer rebalance would skip more records.
+        The join phase is not extended if a partition lacks a committed offset. After the rebalance, the group may start
+        reading that partition at its end. It would then skip all records that arrived during the extra wait.
         """
         group.awaits_resets = True
         return self.prepare_rebalance(group, reason, now_ms)
