@@ -1,8 +1,8 @@
 """Authorizes the individual topics and configuration resources of a controller request.
 
 Each function returns two things: the request without the denied resources, and a function that adds their errors to the
-response. This module only checks permissions. The controller validates the request afterwards, whoever has sent it.
-Counterpart: ControllerApis.
+response. This module only checks permissions. The controller validates every request afterwards, regardless of its
+sender. Counterpart: ControllerApis.
 """
 
 from __future__ import annotations
