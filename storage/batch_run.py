@@ -35,7 +35,9 @@ class RunStart(NamedTuple):
 
 
 class IndexState(NamedTuple):
-    """The values of a segment from which its next offset index and time index entries are computed."""
+    """The state that is needed to continue a segment's offset index and time index, such as the position of the last
+    indexed batch.
+    """
 
     interval_bytes: int
     last_indexed_position: int

@@ -130,9 +130,10 @@ class LogDirectories:
         """
         self.stray_directories: list[str] = []
         self.leftover_files: list[str] = []
-        """The paths to which stale segment files were moved from their logs' folders.
+        """The current paths of the stale segment files that were moved out of their logs' folders.
 
-        Copying a folder twice can leave such files; see damage/leftover_segments.py.
+        Such files appear when someone updates an old copy of a folder without deleting the removed segments; see
+        damage/leftover_segments.py.
         """
         self.foreign_folders: dict[str, str] = {}
         """Folders that are named like a partition but hold a user's files. Maps each path to the reason why the folder
@@ -143,8 +144,9 @@ class LogDirectories:
         other directory is available.
         """
         self.are_strays_logs = False
-        """Whether stray folders are named `...-stray-0` instead of `...-stray`. Kafka before 3.7 fails to start on the
-        latter name.
+        """Whether stray logs get folder names that look like a partition's: `...-stray-0` instead of `...-stray`.
+
+        Kafka before 3.7 fails to start if it finds a `...-stray` folder.
         """
         self.corrupt: dict[TopicPartition, CorruptLogError] = {}
         """The partitions whose log could not be opened, with the error. Their log directories stay online."""
@@ -193,8 +195,9 @@ class LogDirectories:
     def _remove_stale_marker(self, directory: LogDirectory) -> None:
         """Removes the clean shutdown marker if the broker has run again since the marker was written.
 
-        For example, someone copies a stopped node's directory, and later copies the running node's files into the same
-        place. The marker from the first copy remains, and would make the logs open without recovery.
+        For example, someone copies a stopped node's directory. The node starts again, and its files are copied to the
+        same place once more. The marker from the first copy is still there, and would make the logs open without
+        recovery.
         """
         marker = directory.file(checkpoints.CLEAN_SHUTDOWN)
         if self._files.exists(marker):
@@ -633,7 +636,11 @@ class LogDirectories:
                 return
 
     def mark_duplicate_stray(self, now_ms: int) -> LogDirectory:
-        """Removes the last entry from `duplicate_logs`, and renames that log as stray. Returns its log directory."""
+        """Sets aside a log that has the same name as another log, by renaming its folder as stray.
+
+        The log is the last one in `duplicate_logs`, and is removed from that list. Returns the log directory that holds
+        it.
+        """
         return self._rename_aside(self.duplicate_logs.pop(), DirectoryKind.STRAY, now_ms)
 
     def _rename_aside(self, log: Log, kind: DirectoryKind, now_ms: int) -> LogDirectory:

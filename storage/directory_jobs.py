@@ -54,7 +54,10 @@ class LogDirectory:
         self.had_clean_shutdown = False
         self.check_budget = AFTER_FAILED_SYNC
         self.has_unrecovered_log = False
-        """Whether the next start has to recover the logs, even after a clean stop."""
+        """Whether crash recovery could not sync one of this directory's logs.
+
+        If so, the next start must run recovery again, even after a clean stop.
+        """
         self.is_loaded = False
         self.logs_count = 0
         """The number of logs in the directory, including those that are about to be created."""
@@ -136,9 +139,10 @@ class LogDirectory:
         self.gone[topic_partition] = self.gone_number
 
     def keep_missing(self, name: TopicPartition) -> None:
-        """Keeps the checkpoint entries of a log that was not found at startup.
+        """Keeps a log's offsets in the checkpoint files, although the log was not found at startup.
 
-        The next start and fsck then report the log as missing too.
+        The checkpoints show that the log should exist. With these entries kept, the next start and fsck also report the
+        log as missing.
         """
         end_offset, start_offset = self.missing[name]
         self._note(self.recovery_points, name, end_offset)
@@ -356,10 +360,11 @@ class LoadJob:
         return found == expected
 
     def _remove_half_made(self) -> None:
-        """Removes what a failed attempt to create this log has left behind, for example on a full disk.
+        """Removes the log's folder if it is only the remains of a failed attempt to create a log, for example on a full
+        disk.
 
-        The failed attempt may also have been for an earlier topic of the same name. If the folder has any records or
-        users' files, nothing is removed.
+        That attempt may have been for this topic, or for an earlier topic of the same name. A folder with records or
+        with a user's files is not removed.
         """
         if self._topic_id is None or not self._files.is_dir(self._path):
             return

@@ -74,9 +74,10 @@ def parse_name(name: str) -> DirectoryName | None:
 
 
 def are_of_two_topics(one: Uuid | None, other: Uuid | None) -> bool:
-    """Whether two topic ids are both known and differ.
+    """Whether two logs with the same name belong to different topics, judging by their topic ids. False if either id is
+    unknown.
 
-    Two logs can have the same name if a topic was deleted and then created again. Their topic ids then differ. The node
-    loads both logs, and later renames the deleted topic's log as stray.
+    Such logs appear if a topic was deleted and then created again. The node loads both logs, and later renames the
+    deleted topic's log as stray.
     """
     return None not in (one, other) and one != other

@@ -30,9 +30,10 @@ AUTOMATIC_BYTES_MAX.
 """
 AUTOMATIC_BYTES_MAX: Final = 64 << 20
 _UNCHECKED_BYTES: Final = 1 << 29
-"""How many bytes may be appended between two checks of the free space, if the log directory reserves no space. Each
-append is subtracted from this number. It is below 2**30, because Python's arithmetic is faster on integers of that
-size.
+"""How many bytes may be appended between two checks of the free space, if the log directory reserves no space.
+
+Every append subtracts its size from a counter that starts at this value. The value is below 2**30, because Python's
+arithmetic is faster on such small integers.
 """
 
 

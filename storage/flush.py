@@ -107,7 +107,9 @@ class FlushJob:
             self._left_out.update(segments)
 
     def leave_out_epochs(self) -> None:
-        """Stops this job from writing the leader epoch checkpoint. This may wait for a sync in progress."""
+        """Stops this job from writing the leader epoch checkpoint. If the job is writing that file right now, this
+        waits for the write and its sync.
+        """
         with self._writing_epochs:
             self._leader_epochs = None
 
@@ -196,7 +198,10 @@ class UnsyncedChanges:
         is_topic_id_synced: bool,
     ) -> None:
         self.rolled_segments: list[Segment] = []
-        """Segments that were rolled since the last flush; their batches may have been synced before."""
+        """The segments that were rolled since the last flush.
+
+        The next flush must handle these segments even if an earlier flush has already synced their batches.
+        """
         self.names_changed = not are_names_synced
         """Whether files were created in the log's folder since the folder was last synced."""
         self.names_removed = False

@@ -140,9 +140,9 @@ def tidy(files: Files, directory: str, names: list[str]) -> list[str]:
 def remove_cleaned(files: Files, directory: str) -> None:
     """Removes the `.cleaned` files that an unfinished compaction pass has left in an open log's folder.
 
-    These files must be gone before the next pass swaps in its segments. Suppose that one file remains, and the node
-    crashes during that swap. The next start would find the old file, and conclude that the new pass was unfinished. It
-    would then wrongly discard all `.swap` files with later offsets.
+    These files must be gone before the next pass swaps in its segments. Suppose that one old file remains, and the node
+    crashes during that swap. At the next start, the old file would make the new pass look unfinished. The node would
+    then wrongly discard all `.swap` files with later offsets.
     """
     with suppress(FileNotFoundError):  # The log has been deleted, or is on its way to another name.
         for name in leftovers_among(files, directory, files.list_dir(directory)):

@@ -46,9 +46,10 @@ class LogConfig(msgspec.Struct, frozen=True, kw_only=True):
     is_copy_disabled: bool = False
     copy_lag_bytes: int = -1
     copy_lag_ms: int = 0
-    """The age at which a closed segment is copied to remote storage, unless `copy_lag_bytes` is reached first.
+    """The age at which a closed segment is copied to remote storage.
 
-    Either is disabled by -1.
+    A segment is copied earlier if the segments after it add up to `copy_lag_bytes`. Each of the two settings can be
+    turned off with -1.
     """
     delete_retention_ms: int = 86_400_000
     min_compaction_lag_ms: int = 0

@@ -64,12 +64,12 @@ def describe_foreign(files: ReadableFiles, path: str) -> str | None:
 
 
 def return_foreign_files(files: Files, renamed: str, original: str) -> bool:
-    """Moves users' files back to the original folder, after the log folder that held them was renamed. Returns whether
-    there are any such files.
+    """Moves a user's own files out of a renamed log folder, back to a folder with the original name. Returns whether
+    any were moved.
 
-    The whole folder is renamed first, because moving the log's files one by one could leave a damaged log after a
-    crash. If moving the users' files fails or is interrupted, they stay in the renamed folder, where
-    `remove_log_folder` spares them.
+    When a log goes away, its folder is renamed as a whole, together with any unrelated files in it. Moving only the
+    log's files, one by one, could leave a damaged log after a crash. If this function fails or is interrupted, the
+    user's files stay in the renamed folder. `remove_log_folder` does not delete them there.
     """
     try:
         foreign = foreign_names(files.list_dir(renamed))

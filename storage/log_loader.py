@@ -399,8 +399,9 @@ class LogLoader:
         return expected if segments[-1].holes else found
 
     def _indexed_position(self, segment: Segment) -> int:
-        """Returns the file position in the last entry of the segment's offset index, or 0 if that entry is missing or
-        implausible.
+        """Returns the file position of the segment's last indexed batch, according to the offset index.
+
+        Returns 0 if the index is empty, or if its last entry is implausible.
         """
         file = self._files.open(segment.path(INDEX))
         size = file.size()

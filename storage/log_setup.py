@@ -100,7 +100,7 @@ def write_leader_epochs(files: Files, directory: str, epochs: LeaderEpochs) -> N
 def remote_end_offset(files: Files, directory: str) -> int | None:
     """Returns the offset at which a tiered log's local segments begin, or None if the log has no remote part.
 
-    A remote part is recognized by leader epochs that begin before the first local segment.
+    The log is taken to have a remote part if its leader epoch checkpoint begins before its first local segment.
     """
     epochs = read_leader_epochs(files, directory)
     first = min(base_offsets_of(files.list_dir(directory)), default=0)
@@ -110,8 +110,8 @@ def remote_end_offset(files: Files, directory: str) -> int | None:
 def rebuild_leader_epochs(epochs: LeaderEpochs, segments: Sequence[Segment], epoch_max: int = 2**31) -> None:
     """Rebuilds the leader epochs from the headers of all batches, ignoring epochs above `epoch_max`.
 
-    The batches may have no epochs at all. The result is still marked as changed, unless the log is empty. The next
-    flush then writes the leader epoch checkpoint, so the next start need not repeat the scan.
+    Unless the log is empty, `epochs` is marked as changed, even if no batch had an epoch. This makes the next flush
+    write the leader epoch checkpoint, so that the next start need not repeat the scan.
     """
     epochs.clear()
     for segment in segments:

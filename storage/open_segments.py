@@ -45,8 +45,9 @@ class OpenSegments:
         whenever any segment gets its first aborted transaction, which invalidates those lists.
         """
         self.is_given_up = False
-        """Whether the node was told to stop while it was still starting. Log recovery then aborts, and the next start
-        repeats it.
+        """Whether the node has abandoned its startup, because it was told to stop.
+
+        Log recovery checks this flag, and aborts if it is set. The next start repeats the recovery.
         """
 
     @classmethod
@@ -104,7 +105,11 @@ class OpenSegments:
             self._release_oldest()
 
     def forget(self, segment: Releasable) -> None:
-        """Stops tracking a segment's open file, because the segment was deleted or has become active."""
+        """Stops counting a segment's file against the limit on open files.
+
+        Call this when the segment is closed or deleted. Also call it when the segment becomes active or is rolled,
+        because active and rolled segments have separate limits.
+        """
         self._segments.pop(segment, None)
         self._active.pop(segment, None)  # type: ignore[call-overload]
 

@@ -247,10 +247,10 @@ class PagedIndex(Generic[Entries]):
         self._drop_written(len(self))
 
     def _write_end(self, first: int, entries: Entries) -> File:
-        """Writes entries to the index file from entry number `first` on.
+        """Writes entries to the index file, starting at entry number `first`.
 
-        If the file was deleted, it is created again with zeros in place of the earlier entries, which searches treat as
-        damage.
+        If the file was deleted, it is created again, with zeros in place of the earlier entries. A search that meets
+        these zeros treats the index as damaged.
         """
         file = self._removed_file or self._segment.files.open(self._segment.path(self.SUFFIX), create=True)
         position = first * entries.ENTRY.size
@@ -330,7 +330,10 @@ class PagedOffsetIndex(PagedIndex[OffsetIndex]):
 
 
 class PagedTimeIndex(PagedIndex[TimeIndex]):
-    """A segment's time index, searched in its file. Lookups run on executors, so each one opens the file."""
+    """A segment's time index, searched in its file.
+
+    The file is not kept open. Each lookup can afford to open it, because lookups by time run on an executor.
+    """
 
     __slots__ = ()
 

@@ -316,7 +316,8 @@ class ReadableLog:
         return offset
 
     def check_batches(self, found: LogSlice, data: Buffer) -> None:
-        """Verifies the batches that were read from a slice, and raises HoleError if they are damaged.
+        """Verifies the result of a log read, and raises HoleError if a batch is damaged. `data` holds the bytes of the
+        slice `found`.
 
         This is for readers inside the node, such as a coordinator that loads its state. They need every batch, and so
         must stop at a damaged one.
@@ -332,10 +333,10 @@ class ReadableLog:
                 raise HoleError(hole)
 
     def check_last_read(self) -> None:
-        """Checks the batches that a reader has last asked for (at `last_read_offset`), in case the reader is stuck
-        there.
+        """Looks for damage at the offset of the log's latest read (`last_read_offset`). This blocks on the disk.
 
-        If they are damaged, this requests a verification of their segment. This blocks on the disk.
+        A consumer that is stuck at a damaged batch keeps reading the same offset. So this requests a verification of
+        the whole segment if the batches at that offset are damaged, or if two calls in a row see the same offset.
         """
         if (offset := self.last_read_offset) is not None:
             with suppress(OSError, ApiError, StorageError):  # The readers get these errors too.

@@ -51,10 +51,10 @@ logger = logging.getLogger(__name__)
 
 START_CHECK_BYTES: Final = 16 << 20
 LOG_CHECK_BYTES_MIN: Final = 1 << 20
-"""The minimum number of bytes that one log uses up from a `CheckBudget`, when its recovered data is read back at
-startup.
+"""The minimum cost, in bytes, of checking one log after crash recovery.
 
-There is a minimum because each log must also be synced, which takes about as long as reading this many bytes.
+A starting node reads recovered data back from the disk, up to a total number of bytes (`CheckBudget`). Even a tiny log
+is charged this much, because the log must be synced first. A sync takes about as long as reading this many bytes.
 """
 _WRITE_ERRORS: Final = UNREADABLE | DISK_FULL
 
@@ -82,10 +82,10 @@ class CheckBudget:
 
 
 AFTER_FAILED_SYNC: Final = CheckBudget(UNLIMITED, may_have_failed_sync=True)
-"""An unlimited budget: after a crash, all recovered data is read back to verify that it is on the disk.
+"""An unlimited budget for reading recovered data back after a crash, to verify that the data is on the disk.
 
-This is the safe default, because a sync may have failed before the crash. A smaller budget is used only if the node's
-run state file (broker/node/run_state.py) still exists. A node removes that file when a disk fails.
+This is the safe default, because a sync may have failed before the crash. A starting node uses a smaller budget only if
+it knows of no disk failure; see `choose_check_budget`.
 """
 
 
@@ -101,8 +101,10 @@ def choose_check_budget(files: Files, log_dir: str) -> CheckBudget:
 
 
 def withdraw_run_state(files: Files, log_dir: str) -> None:
-    """Deletes the run state file (broker/node/run_state.py), so that the next start assumes that unsynced writes were
-    lost.
+    """Records that unsynced writes may have been lost, for example because a write to the disk has failed.
+
+    This deletes the node's run state file (broker/node/run_state.py). Without that file, the next start assumes such a
+    loss.
     """
     with suppress(FileNotFoundError):
         files.remove(f"{log_dir}/{RUN_STATE}")
@@ -132,9 +134,10 @@ def clear_old_errors(files: Files, directory: str, names: Iterable[str]) -> None
 
 
 class NoSpaceForCopyError(OSError):
-    """There is no space to copy a file.
+    """Crash recovery has to replace a file with a copy, but the disk has no space for the copy.
 
-    The file's data did not reach the disk, so a copy must replace the file. The file is unchanged.
+    The copy is needed because a sync has failed, and some of the file's data is only in the page cache. The original
+    file is unchanged.
     """
 
 
@@ -271,12 +274,12 @@ class RewrittenData:
 
 
 def bring_to_disk(files: Files, path: str, ranges: Sequence[RangeChecksum]) -> None:
-    """Makes sure that some byte ranges of a file are really on the disk.
+    """Makes sure that freshly written byte ranges of a file are really on the disk.
 
     This syncs the file, and reads the ranges back. If they do not match their checksums, the file is replaced with a
     copy.
 
-    The ranges must just have been written, and nothing else may use the file. Raises OSError.
+    Call this right after writing the ranges. Nothing else may use the file meanwhile. Raises OSError.
     """
     files.sync_file(path)
     _copy_unless_on_disk(files, path, ranges)

@@ -61,7 +61,10 @@ def decode_point(key: str, data: Buffer) -> Point:
 
 
 def decode_point_as(key: str, data: Buffer, point_type: type[P]) -> P:
-    """Decodes a backup point as `point_type`, which may be a subclass that leaves some fields encoded."""
+    """Decodes a backup point into the class `point_type`.
+
+    To avoid decoding every field, pass a subclass of `Point` that keeps some fields as raw bytes.
+    """
     point = _decode(_POINT, key, data, point_type)
     if point.header.number != number_of(key) or not 0 < point.header.base <= point.header.number:
         raise BackupFormatError(f"{key} contains point {point.header.number}, based on point {point.header.base}")

@@ -49,10 +49,10 @@ class Range(msgspec.Struct, frozen=True, array_like=True, gc=False):
     start_offset: int
     end_offset: int
     last_epoch: int
-    """The leader epoch of the range's last offset, or -1.
+    """The leader epoch at the last offset of this range of batches, or -1.
 
-    A leader's log may have the same epoch at that offset. In that case, the log and the backup have the same records up
-    to there.
+    It is used to compare the backup with a leader's log. If the log has the same epoch at that offset, both have the
+    same records up to there.
     """
     key: str
     position: int
@@ -122,7 +122,7 @@ class PartitionBackup(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
 
     @property
     def start_offset(self) -> int:
-        """The first offset that a restore takes from the backed-up batches (`ranges`)."""
+        """The first offset that the backup itself must hold. Earlier records are deleted, or are in tiered storage."""
         return max(self.log_start_offset, self.tiered_end_offset)
 
 
@@ -235,14 +235,18 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     A point is complete if the leaders of all partitions reported their current state for it.
     """
     deleted_through: int = -1
-    """The highest number of a data object that may still contain records that the cluster has deleted. An object's
-    number is part of its key. Objects that the backup no longer uses do not count.
+    """Marks the data objects that may still contain records that the cluster has deleted: all objects up to this
+    number. An object's number is part of its key.
 
-    The value is 0 if no object contains deleted records, and -1 if unknown. The broker that writes the backup uses it
-    to find the objects that it must rewrite without those records.
+    The broker that writes the backup uses the value to find the objects that it must rewrite without those records.
+    Objects that the backup no longer uses do not count. The value is 0 if no object contains deleted records, and -1 if
+    unknown.
     """
     erased_ms: int = 0
-    """When the backup's writer last began to rewrite the data objects that hold deleted records."""
+    """The start time of the last completed erasure pass.
+
+    Such a pass rewrites the backup's data objects, to remove records that the cluster has deleted.
+    """
     restore: bytes = b""
     """The encoded restore plan, if a restore wrote this backup point."""
     is_automatic_restore: bool = False

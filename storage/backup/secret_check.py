@@ -35,11 +35,15 @@ def check_secret(backup: ObjectStore) -> None:
 
 
 def check_secret_id(store: ObjectStore, key: str, found_id: bytes, own_id: bytes) -> None:
-    """Checks that the object `key` is encrypted with the reader's secret.
+    """Checks that the backup object `key` is encrypted with the reader's secret.
 
-    `found_id` is the secret id in the object, and `own_id` is the id of the reader's secret. If they differ, other
-    objects are read from `store`, which must not decrypt them. If one of those objects has the reader's secret, then
-    `key` is damaged, and this raises CorruptObjectError. Otherwise it raises BackupSecretError.
+    `found_id` is the secret id in the object, and `own_id` is the id of the reader's secret. If they differ, either the
+    object or the reader's secret is wrong. To find out which, this looks at other objects of the backup:
+
+    - If one of them uses the reader's secret, the object `key` is damaged. This raises CorruptObjectError.
+    - Otherwise the reader has the wrong secret. This raises BackupSecretError.
+
+    `store` must return objects as they are stored, without decrypting them.
     """
     if found_id == own_id:
         return

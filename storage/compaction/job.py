@@ -16,8 +16,9 @@ class SourceSegment(msgspec.Struct, frozen=True, gc=False):
     size: int
     last_modified_ms: int
     expiry_period: int = 0
-    """The time period in which the segment will expire (`storage.retention.expiry_period`). Only segments of the same
-    period are merged.
+    """The number of the time period that contains the segment's largest timestamp (`storage.retention.expiry_period`).
+
+    Segments of one period expire at about the same time. Compaction merges segments only within a period.
     """
 
 

@@ -29,7 +29,9 @@ class Throttle:
         self.clock = clock
         self._sleep = sleep
         self._owed = 0.0
-        """The bytes read or written ahead of the rate limit. A negative value is unused budget."""
+        """How many more bytes have been read or written than the rate limit allows so far. The value is negative if the
+        pass is below the limit.
+        """
         self._known_at = clock()
 
     def spent(self, size: int) -> Iterator[None]:

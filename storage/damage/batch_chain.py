@@ -244,9 +244,10 @@ class BatchChain:
         self._chunk_position = position
 
     def _read_large(self, position: int) -> RecordBatch | _Problem:
-        """Reads a batch that is incomplete, or too large for the scan's read buffer.
+        """Handles a batch that the scan's read buffer does not hold completely.
 
-        The batch is loaded into memory only if its CRC matches.
+        If the file ends inside the batch, this returns that problem. Otherwise the batch is too large for the buffer.
+        It is then loaded into memory, but only if its CRC matches.
         """
         remaining = self._size - position
         if len(self._chunk) < _PREFIX.size:

@@ -30,8 +30,10 @@ Replicas send each other their digests, of 8 bytes each. With this minimum, that
 size.
 """
 RANGE_BYTES_MAX: Final = 64 << 20
-"""The maximum number of log bytes that one digest covers. If two replicas cannot compare a digest, they have to reread
-the batches that the digest covers. This maximum limits that extra reading.
+"""The maximum number of log bytes that one digest covers.
+
+Sometimes two replicas' stored digests cannot be compared, for example because one replica has not read those batches.
+The replicas must then reread the batches. This maximum limits that extra reading.
 """
 WHOLE_LOG_SHIFT: Final = 63
 _MASK: Final = 2**64 - 1

@@ -50,8 +50,11 @@ class Verdict(Enum):
     if another replica has a record at every offset of the range.
     """
     REPORT = auto()
-    """No repair is started. The missing offsets lie before the log's start or after its end, so on a follower, normal
-    replication is enough. If this replica becomes the leader, it reports the loss."""
+    """The offsets are only reported as missing, and no repair is started.
+
+    They lie before the log's start or after its end, so a follower needs only normal replication. If this replica
+    becomes the leader, it reports the loss.
+    """
 
 
 VERDICTS: Final = {

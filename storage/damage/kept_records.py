@@ -95,8 +95,8 @@ def _check_space(log: Log, size: int) -> None:
     """Raises DiskFullError if saving `size` bytes of records as a stray log would take more than half of the free
     space.
 
-    The disk's reserved space counts as free here. Local retention waits until these records are saved, so refusing to
-    save them on a full disk would keep the disk full.
+    The disk's reserved space counts as free here, so that the records can be saved even on a full disk. Otherwise the
+    disk would stay full, because local retention waits for these records to be saved before it deletes their segments.
     """
     total, free = log.space.measure()
     if total > 0 and size > free // 2:

@@ -44,7 +44,8 @@ fit in 255 characters.
 class LeftoverSearch:
     """Finds stale segments in one log's folder, before the log is loaded.
 
-    Copying a folder twice can leave segments that retention or compaction had already removed.
+    For example, an operator copies the folder with `rsync`, and later updates the copy without `--delete`. The copy
+    then still has the segments that retention or compaction has removed in between.
     """
 
     def __init__(self, files: Files, directory: str, manifest: LogManifest) -> None:
@@ -152,9 +153,10 @@ class LeftoverSearch:
         return end_offset if is_offset_confirmed else None
 
     def _keep_uncovered(self, base_offset: int, end_offset: int) -> bool:
-        """Copies the segment's batches from `end_offset` on into a new segment.
+        """Saves the part of a stale segment that the previous segment does not cover.
 
-        Returns whether a new segment was written.
+        The previous segment ends at `end_offset`. The stale segment's batches from there on are copied into a new
+        segment. Returns whether a new segment was written.
         """
         size = self._size(base_offset)
         start = 0
@@ -172,8 +174,10 @@ class LeftoverSearch:
         return True
 
     def _set_aside(self, names: Sequence[str], reason: str) -> None:
-        """Moves the segment files among `names` from the partition's folder up into the log directory, and deletes
-        their indexes. An index without its segment would be taken as evidence of a lost segment.
+        """Moves stale `.log` files from the partition's folder up into the log directory, and deletes the other files
+        in `names`, such as their indexes.
+
+        The indexes must not stay behind, because an index without a `.log` file would look like a lost segment.
         """
         files = self._files
         log_dir, _, folder = self._directory.rpartition("/")

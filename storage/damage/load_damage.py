@@ -59,8 +59,9 @@ class DamageSearch:
             raise CorruptLogError(self._directory, f"{problem}. {repair_advice(self._directory)}")
 
     def inspect_files(self, names: Sequence[str], synced: range, *, is_clean: bool) -> None:
-        """Finds the lost and shortened segments. `names` lists the files in the log's folder, before the loader has
-        removed any.
+        """Finds the segments whose `.log` file is missing or has lost its end.
+
+        `names` lists the files in the log's folder. The list must be taken before the loader cleans up the folder.
         """
         self.lost = find_lost_segments(self._files, self._directory, names, synced.start, is_clean=is_clean)
         for each in self.lost:
@@ -82,10 +83,11 @@ class DamageSearch:
             self._outdated += manifest.without_end
 
     def is_gap_a_hole(self, segment: Segment) -> bool:
-        """Whether an offset gap after this closed segment is known to come from lost records.
+        """Whether an offset gap after this closed segment means that records were lost, because the segment's file is
+        missing or incomplete.
 
-        Beyond the recovery point, missing records are normally blamed on the crash. If this returns True, the gap is
-        treated as damage even there.
+        Crash recovery normally blames missing records beyond the recovery point on the crash. If the result is True,
+        recovery marks them as damage instead.
         """
         base_offset = segment.base_offset
         return base_offset in self.lost or (base_offset in self._outdated and not segment.is_marked_unsealed())

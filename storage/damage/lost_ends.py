@@ -86,11 +86,11 @@ def find_lost_end(log: Log, high_watermark: int) -> range:
 
 
 def _is_incomplete_batch(segment: Segment, hole: Defect) -> bool:
-    """Whether the only damage is that the file ends in the middle of a batch. This happens when a file is copied during
-    a write.
+    """Whether the damaged range `hole` is just a batch that is cut off by the end of the file. This happens when a file
+    is copied during a write.
 
-    A complete batch also seems cut off if damage has increased its length field. But the batch's checksum then still
-    matches the bytes up to the file's end, so the result is False.
+    A complete batch also seems cut off if damage has increased its length field. Its checksum tells the two cases
+    apart: it still matches the bytes up to the file's end. The result is then False.
     """
     if hole.fault is not BatchFault.TORN:
         return False
@@ -104,11 +104,12 @@ def _is_incomplete_batch(segment: Segment, hole: Defect) -> bool:
 def accept_lost_end(log: Log, lost: range, now_ms: int) -> None:
     """Lets a log continue after its last segment files were lost.
 
-    `lost` is the offset range that `find_lost_end` has returned. An empty batch takes up these offsets, so that new
-    records get later ones. The producer state is rebuilt from the surviving batches.
+    `lost` is the offset range that `find_lost_end` has returned. The log is truncated to the start of that range, and
+    the producer state is rebuilt from the surviving batches. An empty batch then takes up the lost offsets, so that new
+    records get later ones.
 
-    This truncates the log. Other truncations first lower the checkpointed offsets, but this one leaves them unchanged,
-    because they are evidence of the loss. If the node crashes halfway, the next start then detects the same loss again.
+    Unlike other truncations, this one does not lower the offsets in the checkpoint files first. Those offsets are the
+    evidence of the loss. If the node crashes halfway, they let the next start detect the same loss again.
     """
     assert lost.start <= log.log_end_offset <= lost.stop, (lost, log)
     log_start_offset = log.log_start_offset

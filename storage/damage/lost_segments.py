@@ -36,8 +36,10 @@ TIME_INDEX_ENTRY: Final = Struct(">qi")
 def find_lost_segments(
     files: ReadableFiles, directory: str, names: Sequence[str], log_start_offset: int, *, is_clean: bool
 ) -> list[int]:
-    """Returns the base offsets of the segments whose `.log` file is missing or empty although their time index has
-    entries. `names` lists the files in the log's folder, before the loader has removed any.
+    """Returns the base offsets of the lost segments. A segment is lost if its time index has entries, but its `.log`
+    file is missing or empty.
+
+    `names` lists the files in the log's folder. The list must be taken before the loader cleans up the folder.
     """
     if any(name.endswith(SWAP) for name in names):
         return []  # An interrupted swap leaves any subset of the old files.

@@ -20,8 +20,8 @@ class OtherRecordsError(Exception):
 
 
 def read_intact_batches(segment: Segment, defect: Defect) -> Iterator[RecordBatch]:
-    """Yields the batches in a segment's damaged range `defect`, if nothing but their leader epoch may be wrong. Their
-    records are then still intact.
+    """Yields the batches in a segment's damaged range `defect`, if the damage affects only their leader epoch. The
+    records of such batches are still intact.
 
     Yields nothing for other kinds of damage. This blocks on the disk.
     """

@@ -78,9 +78,10 @@ class SegmentMerge:
         self._next_offset = 0
 
     def add(self, found: Sequence[RecordBatch] | range) -> None:
-        """Merges the source replica's next batches into the copy.
+        """Merges the next batches from the other replica into the repaired copy of the segment.
 
-        If `found` is a `range`, it has offsets that the source replica cannot read.
+        If the other replica could not read its next offsets, pass them as a `range` instead. The local batches at those
+        offsets are then kept, and any local damage there stays unrepaired.
         """
         copy = self._copy
         if not isinstance(found, range):

@@ -35,8 +35,10 @@ class DamageState:
     is_being_merged = False
     """Whether a repair has begun to merge another replica's batches into this compacted log."""
     accepted: tuple[Defect, ...] = ()
-    """The offset ranges whose records were lost, and without which the log continues anyway. Only losses accepted since
-    the node started are listed. A loss is accepted only if the partition has no other replica; see lost_ends.py.
+    """The offset ranges whose records the log has given up as lost since the node started.
+
+    A log gives up lost records only if the partition has no other replica to repair them from. The log then continues
+    without those records; see lost_ends.py.
     """
     _lost_start: LostStart | None = None
     _lost_start_until = 0
@@ -48,7 +50,11 @@ class DamageState:
     """Whether the newest segment in the manifest was missing when the log was loaded."""
 
     def note_missing(self, defect: Defect, local_start_offset: int) -> None:
-        """Records offsets that seem to be missing, so that the repair service compares or reports them."""
+        """Records that the log seems to lack a range of offsets.
+
+        The broker's repair service later reports the range to the operator, or first checks whether other replicas have
+        those records.
+        """
         assert defect.verdict is not Verdict.HOLE, defect
         self._missing_until = max(defect.end_offset, local_start_offset + 1)
         self.missing = defect
@@ -56,9 +62,12 @@ class DamageState:
     def find_missing(self, log_start_offset: int) -> Defect | None:
         """Returns the range of offsets that seems to be missing from the log, or None.
 
-        The result becomes None once the log start offset has reached the end of the range. By then, the records would
-        have been deleted anyway. A range may already lie before the log's start when it is found. In that case, the
-        result becomes None as soon as the log start offset advances.
+        A missing range is not reported forever:
+
+        - Normally it is reported until the log start offset reaches the range's end. By then, the records would have
+          been deleted anyway.
+        - If the range was already below the log's start when it was found, it is reported until the log start offset
+          next advances.
         """
         return self.missing if log_start_offset < self._missing_until else None
 

@@ -110,12 +110,12 @@ def obsolete_segments(partition: RemotePartition, lineage: Lineage, start_offset
 def failed_copies(
     partition: RemotePartition, lineage: Lineage, start_offset: int, started_before_ms: int
 ) -> Iterator[RemoteSegment]:
-    """Yields the remote segments whose upload never finished, and that can be deleted. Only uploads that began before
+    """Yields the unfinished uploads that can be deleted from remote storage. Only uploads that began before
     `started_before_ms` are considered.
 
-    An upload that seems to have failed may still get its COPY_FINISHED event. Brokers would then delete their local
-    segment, and rely on the upload. So an upload is deleted only when the log does not need its data: other remote
-    segments have its records, or the records lie below `start_offset`.
+    An upload that seems to have failed may still finish later. Brokers would then rely on it, and delete their local
+    segment. So an upload is yielded only if the log does not need its records: they are in other remote segments, or
+    they lie below `start_offset`.
     """
     if not lineage.epochs:
         return

@@ -167,8 +167,10 @@ class FolderStore:
         return self._files.open(path)
 
     def _remove_empty_folders(self, folder: str) -> None:
-        """Does nothing, because `Files` cannot remove a folder safely: it has no operation that removes a folder only
-        if it is empty.
+        """A hook for subclasses, which does nothing here.
+
+        Removing a folder is safe only with an operation that fails unless the folder is empty. The `Files` interface
+        has no such operation.
         """
 
     def _path(self, key: str) -> str:

@@ -209,13 +209,17 @@ class RemotePartition:
         return next(self.copies(offset, lineage), None)
 
     def copied_end(self, offset: int, lineage: Lineage, limit: int, skipped: Container[Uuid] = ()) -> int:
-        """Returns the offset up to which remote storage has all of the log's records, starting at `offset`. The search
-        stops once it has passed `limit`.
+        """Returns how far remote storage has the log's records without a gap, starting at `offset`. The result is an
+        exclusive end offset. The search stops once it has passed `limit`.
 
-        Only completely uploaded segments count, and those whose id is in `skipped` are ignored. A segment must also
-        have the same leader epochs as the log (`lineage`) at all of its offsets. The reason is that a new follower
-        starts its local log at the end of a remote segment. That is impossible if the segment's last records are not
-        those of the log.
+        A remote segment counts only if all of these hold:
+
+        - Its upload is complete.
+        - Its id is not in `skipped`.
+        - All of its records belong to this log, according to the log's leader epochs (`lineage`).
+
+        The last rule is for new followers, which start their local log at the end of a remote segment. They cannot
+        start after records that are not part of the log.
         """
         for segment in self.ending_from(offset):
             if offset > limit or segment.end_offset - self._longest > offset:

@@ -53,7 +53,8 @@ FOLDERS: Final = (
 def why_not_here(cluster_id: str, tree: Tree, session: int) -> str | None:
     """Returns why the bridge must not write to this ZooKeeper, or None if it may.
 
-    `tree` must contain all existing znodes for the cluster id, the brokers, the controller, the topics and the bridge.
+    The caller must first read these znodes into `tree`, if they exist: the cluster id, the brokers, the controller, the
+    topics, and the bridge's marker.
     """
     found = content(node.data).get("id") if (node := tree.get(CLUSTER_ID)) else None
     if found is not None and found != cluster_id:

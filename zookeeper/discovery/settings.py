@@ -121,7 +121,7 @@ _USUAL_MAP: Final = str(BROKER_KEYS[PROTOCOL_MAP].default_text)
 
 
 def _find_controller_listener(texts: Mapping[str, str]) -> str:
-    """Returns the name of the listener that the settings open for the controller, or "" if there is none.
+    """Returns the name of the controller listener that the user has configured, or "" if there is none.
 
     The name comes from controller.listener.names. That setting may be left over from an earlier attempt to use KRaft,
     so the name is used only if all of these hold:

@@ -19,12 +19,12 @@ from zookeeper.discovery.roster import Member, Presence, Roster, View, lost_vote
 
 OWN_CHROOT: Final = "give this cluster a chroot of its own: zookeeper.connect=HOST:PORT/NAME"
 UNNAMED_DELAYS: Final = 6
-"""The factor by which a node waits longer to found a new cluster if an old voter may still have its disk.
+"""How many times longer than normal a node waits to found a new cluster, if an old voter may still have its disk.
 
-Once all voters of a cluster have come back with empty disks, a node founds a new cluster in its place. But a node with
-an empty disk and without `broker.id` may have no id at all. It could be the last missing voter. It could also be an
-additional node, while the real voter is still down and has its data. The longer wait gives the real voter time to
-appear.
+Normally a node founds a new cluster once all voters of the old one have come back with empty disks. Suppose that one
+voter is still missing, and a node without an id has appeared with an empty disk. That node may be the missing voter.
+But it may also be an additional node, while the real voter is down and still has its data. The longer wait gives the
+real voter time to appear.
 """
 
 
@@ -141,7 +141,8 @@ def why_abandoned() -> str:
 def is_taken(view: View, cluster_id: str) -> bool:
     """Whether this ZooKeeper path is used by Apache Kafka or by a Barnabas cluster other than `cluster_id`.
 
-    The answer is based on Kafka's znodes, such as /cluster/id. It is needed if the path has no Barnabas member list.
+    Normally the Barnabas member list in ZooKeeper shows who uses the path. Call this if there is no such list. It looks
+    at Kafka's znodes instead, such as /cluster/id.
     """
     return view.shown_id != cluster_id and (view.has_kafka or view.shown_id is not None)
 
@@ -209,7 +210,11 @@ def _with_roster(own: StartingNode, view: View, roster: Roster) -> Decision:
 
 
 def _may_be_unnamed(voters: set[int], roster: Roster, everyone: list[Presence]) -> bool:
-    """Whether the starting nodes that have no id yet could be the missing `voters`, restarted with empty disks."""
+    """Whether the missing `voters` could be among the starting nodes that have no node id yet.
+
+    A voter without `broker.id` has an automatically assigned id. If the voter restarts with an empty disk, it may no
+    longer know that id.
+    """
     # A node that has just got its id does not show it yet, but the roster has its directory.
     by_directory = {member.directory: each for each, member in roster.members.items()}
     present = [by_directory.get(each.directory, each.node_id) for each in everyone]

@@ -43,9 +43,9 @@ from zookeeper.migration.znodes.cluster import BROKERS, CONTROLLER, CONTROLLER_E
 Echo = Callable[[str], None]
 
 NOT_MIGRATED: Final = "The cluster is in ZooKeeper already. Start the old brokers with their old files."
-"""The message for a rollback that has nothing to do.
+"""The message for a rollback that has nothing to do, because the cluster's metadata is already in ZooKeeper.
 
-For example, an earlier rollback may have been interrupted after its last change to ZooKeeper.
+For example, an earlier rollback may have made all its changes to ZooKeeper before it was interrupted.
 """
 
 RESPONSE_TIMEOUT_S: Final = 2.0

@@ -35,9 +35,10 @@ def _words(values: Iterable[E]) -> dict[str, E]:
 
 RESOURCE_TYPES: Final = _words(ResourceType)
 KINDS: Final = [f"{root}/{name}" for root in ROOTS.values() for name in RESOURCE_TYPES]
-"""The parent znodes of the ACL znodes, one for each pattern type and resource type.
+"""The paths under which ACL znodes are stored, such as /kafka-acl/Topic. There is one path for each combination of
+pattern type and resource type.
 
-A broker creates these znodes for all resource types that its release supports.
+A ZooKeeper-mode broker creates these paths for all resource types that its release supports.
 """
 _OPERATIONS: Final = _words(Operation)
 _PERMISSIONS: Final = _words(Permission)
