@@ -40,9 +40,14 @@ class DurationHistogram:
 class RequestStats:
     """Request statistics of one API.
 
-    Times start when the last byte of a request is received. `queue` lasts until the request starts, `local` until its
-    handler returns, and `remote` while it then waits for replicas, data or other members. `total` lasts until the
-    response is ready. Send times are sampled (`response_timing.py`).
+    The durations divide a request's time as follows:
+
+    - `queue`: from the arrival of the request's last byte until its handler starts.
+    - `local`: from then until the handler returns.
+    - `remote`: the wait after that, for replicas, data or other group members.
+    - `total`: from the arrival of the last byte until the response is ready.
+
+    The time to send the response is measured only for a sample of the requests (`response_timing.py`).
     """
 
     __slots__ = (

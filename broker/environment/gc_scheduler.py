@@ -30,15 +30,16 @@ no garbage.
 """
 NEVER: Final = 2**30
 OLD: Final = 2_000
-"""Objects that have survived garbage collection are frozen (`gc.freeze`) once there are more than this many. Scanning
-this many takes a millisecond or two."""
+"""If more than this many objects survive a garbage collection, they are frozen (`gc.freeze`), so that later collections
+skip them. Scanning this number of objects takes a millisecond or two.
+"""
 FULL_COLLECTION_S: Final = 600.0
 MANY: Final = 10_000
-"""If the garbage collector tracks at least this many unfrozen objects, they are frozen (`gc.freeze`) without being
-scanned for garbage first.
+"""A full garbage collection is skipped if there are at least this many unfrozen objects. The objects are then frozen
+(`gc.freeze`) without a scan, so that later collections ignore them.
 
-A scan would take too long. It would also free little, because most of these objects belong to a response that is still
-in use.
+Scanning this many objects would take too long. It would also free little, because most of them belong to a response
+that is still in use.
 """
 MUCH: Final = 5_000
 """The periodic full garbage collection is skipped unless the number of allocated memory blocks has grown by more than
@@ -66,9 +67,9 @@ class GcScheduler:
         self._loop.call_later(FULL_COLLECTION_S, self._collect_periodically)
 
     def _on_collection(self, phase: str, info: dict[str, int]) -> None:
-        """Schedules another garbage collection each time the youngest generation has been collected. The scheduled
-        collection covers the objects that survived. The garbage collector calls this method, so it can run on any
-        thread.
+        """Asks the event loop to collect the older objects, whenever Python has collected the youngest generation.
+
+        This method is a callback of the garbage collector, so it can run on any thread.
         """
         if phase == "stop" and info["generation"] == 0 and not (self._is_due or self._loop.is_closed()):
             self._is_due = True

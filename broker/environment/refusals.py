@@ -36,9 +36,9 @@ OVERDUE_PAUSES: Final = 3
 WORKING_S: Final = 600.0
 """How long a client counts as working after the node has seen it produce or fetch records.
 
-A denied metadata lookup is not reported as a problem if the client is working. The node learns that a client is working
-in only one way: a lookup arrives on a connection that has also carried records. The client's other lookups may use
-other connections, and may be five minutes apart. This time is long enough to cover them too.
+A denied metadata lookup is not reported as a problem if the client is working. The node sees that a client is working
+only when a lookup arrives on a connection that has also carried records. But the client may send its next lookups on
+other connections, five minutes apart. So this time must be long enough to include those lookups.
 """
 PERIOD_S: Final = 900.0
 """The length of one period, in seconds. A refused request is remembered for several periods (`kept_periods`).

@@ -1,7 +1,7 @@
-"""Keeps a failure in a heartbeat's optional reports from stopping the heartbeat, on the broker and on the controller.
+"""Keeps a broker's heartbeats working when one of their optional reports causes an error.
 
-A broker whose heartbeats stop is fenced. A missing report does much less harm: the controller merely lacks that
-information.
+The error may occur on the broker, which builds the report, or on the controller, which reads it. A broker whose
+heartbeats stop is fenced. A missing report does much less harm: the controller merely lacks that information.
 """
 
 from __future__ import annotations

@@ -12,7 +12,7 @@ from typing import Final, Protocol
 from broker.environment.counters import RequestStats
 
 FOLLOWED: Final = 64
-"""The time to send the response is measured for one in this many requests."""
+"""The sampling interval for the send time of responses: with 64, every 64th response is timed."""
 _FIRST_WAIT_S: Final = 0.0005
 _GROWTH: Final = 8
 """Controls how often the timer checks whether a response has been sent. The next check comes after the elapsed time

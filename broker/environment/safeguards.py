@@ -19,8 +19,11 @@ logger = logging.getLogger(__name__)
 LISTED_PER_REASON: Final = 3
 DETAIL_CHARACTERS_MAX: Final = 360
 SHORT_DETAIL_CHARACTERS_MAX: Final = 100
-"""A shorter limit for the length of each safeguard's description. It applies if the JSON list of active safeguards
-would otherwise not fit into one Kafka protocol string. The limit allows for characters that take six bytes in JSON."""
+"""The length to which each safeguard's description is cut if the list of active safeguards is too large.
+
+The list is sent as JSON, and must fit into one Kafka protocol string. This length is small enough even if each
+character takes six bytes in JSON.
+"""
 STRING_BYTES_MAX: Final = 2**15 - 1
 
 

@@ -18,9 +18,9 @@ from typing import Final, Protocol, TypeAlias
 CHECK_INTERVAL_S: Final = 1.0
 """The longest time between two checks of a timeout queue.
 
-There is one queue for each timeout duration, and clients choose the durations. So there can be many queues, and each
-check removes its queue if that is empty. Without regular checks, the empty queue of a very long timeout would stay in
-memory for that whole duration.
+There is one queue for each timeout duration. Clients choose the durations, so there can be many queues. A queue is
+removed when a check finds it empty. Without regular checks, the empty queue of a very long timeout would stay in memory
+for that whole duration.
 """
 RESOLUTION_S: Final = 0.0005
 """How early a timeout may expire, because uvloop rounds timers to milliseconds."""

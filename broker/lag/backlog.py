@@ -55,11 +55,12 @@ class BacklogTracker:
         self._is_limit_raised = False
 
     def note_subscriptions(self, has_own_members: bool, thresholds: Thresholds, now_s: float) -> None:
-        """Records whether only some of the group's members subscribe to the topic (`has_own_members`).
+        """Records whether the topic is subscribed to by some of the group's members, but not by all
+        (`has_own_members`).
 
-        During a rolling deployment this can be true by accident. If the new version of an application drops the topic,
-        only the old members subscribe to it for a short time. So a changed value is stored only after it has stayed the
-        same for `STEADY_AFTER_LIMITS` times the lag limit.
+        That can also be true just briefly, during a rolling deployment. For example, the new version of an application
+        drops the topic, so only the remaining old members subscribe to it. So a changed value is stored only after it
+        has lasted for `STEADY_AFTER_LIMITS` times the lag limit.
         """
         is_change = has_own_members != self.state.has_own_members
         self._subscriptions_changed_s = min(self._subscriptions_changed_s, now_s) if is_change else math.inf
@@ -73,7 +74,8 @@ class BacklogTracker:
         """Checks the group's progress in one topic, after the offsets have been sampled. Returns the worst problem
         found, such as a stalled partition, or None.
 
-        `thresholds` must have the cluster's lag limit, even if the group has its own. The group's limit is in `policy`.
+        `thresholds` must have the cluster-wide lag limit. A group can have a lag limit of its own, but that limit is
+        passed in `policy`.
         """
         is_steady = self.state.is_steady or self._count_activity(positions.values(), thresholds, now_s)
         self._is_limit_raised |= policy.limit_s > self._limit_s
@@ -96,9 +98,11 @@ class BacklogTracker:
     def _count_activity(self, positions: Collection[Position], thresholds: Thresholds, now_s: float) -> bool:
         """Returns whether the group has consumed for long enough to count as a continuously running consumer.
 
-        Each call adds the time since the group was last seen consuming to a total, if the group is consuming now. A
-        pause longer than the lag limit resets the total to 0. Time spent catching up on old records is not added,
-        because a batch job does that too.
+        This method keeps a total of the time during which the group has consumed. If the group is consuming now, the
+        total grows by the time since the group was last seen consuming. There are two exceptions:
+
+        - After a pause longer than the lag limit, the total is reset to 0.
+        - Time spent catching up on old records is not added, because a batch job does that too.
         """
         if any(each.has_members or each.commit_s > self._active_s for each in positions):
             pause_s = now_s - self._active_s

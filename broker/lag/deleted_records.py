@@ -50,8 +50,8 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
     has_record: bool = False
     """Whether a real record, not just transaction markers, is known to be among the deleted offsets in `pending`."""
     has_record_without_members: bool = False
-    """Whether a record that the group has not committed was deleted while the group had no members. Transaction markers
-    do not count.
+    """Whether a record was deleted while the group had no members, and before the group had committed it. Transaction
+    markers do not count as records.
     """
     is_confirmed: bool = False
     """Whether the previous sample also found deleted offsets that the group had not committed. A loss is reported only
@@ -63,8 +63,8 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
     happened while the group was not monitored.
     """
     step: int = 0
-    """The number of offsets by which the group's last commit advanced. It is 0 if the group had caught up with that
-    commit.
+    """The number of offsets by which the group's last commit advanced. It is 0 if the group was no longer behind after
+    that commit.
     """
 
     def note_commit(self, before: int, after: int, start: int, *, is_behind: bool, had_members: bool) -> None:

@@ -34,8 +34,9 @@ class ExpiringOffsets:
     def note_stalls(self, stalled: Collection[Key], list_positions: Callable[[], Mapping[Key, Position]]) -> None:
         """Records when the committed offset of each stalled partition will expire.
 
-        Each call replaces the expiry times from the previous call, except those of offsets that have disappeared since.
-        `take_expired` still needs those times, to tell whether an offset expired or was deleted.
+        Each call discards the expiry times that earlier calls have recorded. The exception is an offset that has
+        disappeared in the meantime. `take_expired` needs that offset's expiry time, to tell whether the offset expired
+        or was deleted.
         """
         self._due_ms = {key: due_ms for key, due_ms in self._due_ms.items() if self._is_gone(key)}
         positions = list_positions() if stalled or self._due_ms else {}

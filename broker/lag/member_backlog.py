@@ -37,10 +37,10 @@ def track_commits(positions: Collection[Position]) -> bool:
 
     `positions` are the member's partitions. Call this after each sample, because it also updates their `above_commit`.
 
-    `note_progress` compares the total lag with its lowest recorded value, which is not enough. Until a record has
-    waited as long as the lag limit, that value is reset to the current total at every sample. Now take a slow member
-    that commits rarely. Each commit takes its total below the recorded value, although the total grows from one commit
-    to the next.
+    This check complements `note_progress`, which looks for a new low of the total lag. A new low alone can mislead.
+    While no record has waited as long as the lag limit, every sample resets the recorded low to the current total. A
+    slow member that commits rarely then reaches a new low with each commit, even though its total lag grows from one
+    commit to the next.
     """
     total = sum(each.above_commit + each.growth for each in positions)
     has_moved = any(each.last_move for each in positions)
@@ -52,8 +52,8 @@ def track_commits(positions: Collection[Position]) -> bool:
 def note_progress(positions: Collection[Position], limit_s: float, now_s: float) -> None:
     """Marks all of a member's partitions (`positions`) as making progress, if both hold:
 
-    - The member has just committed old records.
-    - Its total lag has reached a new low.
+    - The member has just committed records that had waited at least half the lag limit (`limit_s`).
+    - The member's total lag, the sum over its partitions, has reached a new low.
     """
     moved = [each for each in positions if each.last_move is not None]
     has_shrunk = track_commits(positions)
@@ -91,9 +91,9 @@ def _begins_again(positions: Collection[Position], moved: list[Position], limit_
 
     This happens in two cases:
 
-    - No unread record has waited as long as the lag limit.
-    - The member has just committed old records, after not advancing any offset for as long as the lag limit. An outage
-      or a bulk import can cause such a pause.
+    - No unread record has waited as long as the lag limit (`limit_s`).
+    - The member's offsets stood still for at least the lag limit, and the member has just committed records that had
+      waited that long. An outage or a bulk import can cause such a pause.
     """
     if all(each.longest_wait_s < limit_s for each in positions):
         return True

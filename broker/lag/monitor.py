@@ -59,7 +59,7 @@ UNUSED_GROUP_INTERVALS: Final = 6
 neither members nor recent commits, and there can be thousands of such groups.
 """
 OVERDUE_S: Final = 30.0
-"""How much longer than the sampling interval the last lag sample stays valid. An older sample counts as outdated."""
+"""A lag sample counts as outdated once its age exceeds the sampling interval plus this many seconds."""
 
 
 class _RemotePartition(NamedTuple):

@@ -15,7 +15,7 @@ from protocol.extensions.group_lag import Age, GroupLag, Progress, TimeLag
 
 # These times count sampling intervals.
 KEEPING_UP_INTERVALS: Final = 4.5
-"""The longest that records may wait for a group that still counts as keeping up, as a number of sampling intervals."""
+"""A group counts as keeping up if its unread records have waited no longer than this many sampling intervals."""
 SEARCH_AFTER_INTERVALS: Final = 2.5
 TREND_INTERVALS: Final = 2.5
 FEW_OFFSETS: Final = 100
@@ -84,15 +84,17 @@ class Position(msgspec.Struct, eq=False, gc=False):
     failed_searches: int = 0
     deleted: DeletedRecords = msgspec.field(default_factory=DeletedRecords)
     uncommitted_s: float = 0.0
-    """How long unread records have existed without a change of the committed offset. Unlike `idle_s`, this time keeps
-    growing when those records are deleted.
+    """How long the partition has had unread records while its committed offset stood still. Unlike `idle_s`, this time
+    keeps growing after the unread records have been deleted.
     """
     sampled_start: int = 0
     earlier_start: int = 0
-    """The log start offset from two samples ago, which is used to detect that a commit has skipped deleted records.
+    """The log start offset that the lag monitor read two samples ago. It is used to detect that a commit has skipped
+    deleted records.
 
-    That check needs a log start offset that was read before the commit. The previous sample's may be too new. A sample
-    reads the committed offset first and the log start offset later, and the group may have committed in between.
+    That check needs the log start offset from before the commit. The value from one sample ago may be too new. Each
+    sample reads the committed offset first and the log start offset later, and the group may commit between the two
+    reads.
     """
     sampled_end: int | None = None
     sampled_wait_s: float = 0.0
@@ -110,8 +112,11 @@ class Position(msgspec.Struct, eq=False, gc=False):
     committed offset. The deletion of records does not reduce this value.
     """
     longest_wait_s: float = 0.0
-    """How long the oldest unread record had waited at the last sample. If that sample found a new committed offset,
-    this is the longer of two waits: that sample's and the previous sample's."""
+    """How long the oldest unread record had waited at the last sample.
+
+    A commit shortens that wait. So if the last sample found a new committed offset, the wait from the sample before is
+    used instead, if it was longer.
+    """
 
     # What that module concludes.
     above_low: int = 0
@@ -121,16 +126,22 @@ class Position(msgspec.Struct, eq=False, gc=False):
     total was lowest, and is 25 now. The value is then 15. It is negative if the partition's lag has shrunk.
     """
     above_commit: int = 0
-    """This partition's lag now, minus its lag at its consumer's last commit."""
+    """How much this partition's lag has grown since its consumer last committed a new offset in any partition."""
     shrunk_s: float = -math.inf
-    """When this partition's consumer last reduced its total lag, the sum over all its partitions. A reduction counts
-    only if the total is both at a new low and smaller than at the consumer's previous commit."""
+    """When this partition's consumer last reduced its total lag, which is the sum over all its partitions.
+
+    A reduction counts only if the total has reached a new low. The total must also be smaller than it was at the
+    consumer's previous commit.
+    """
     new_low_s: float = -math.inf
     is_member_catching_up: bool = False
     """Whether this partition's consumer is busy catching up in its other partitions.
 
-    This is True if the sum of the lags in all of the consumer's partitions has recently reached a new low. "Recently"
-    means less than the lag limit ago, and after this partition's committed offset last moved.
+    The sign of catching up is that the consumer's total lag, summed over all its partitions, has reached a new low.
+    That low counts only if both hold:
+
+    - It was reached less than the lag limit ago.
+    - It was reached after this partition's committed offset last moved.
     """
 
     @property

@@ -37,8 +37,9 @@ class WatchedGroupStore:
         self._saved: WatchedShards = {}
         self._has_failed = False
         self._copies: dict[int, tuple[int, WatchedShards]] = {}
-        """What each other broker has confirmed receiving of the lag monitor's stored group state, so that the same
-        state is not sent again. Maps a broker id to (that broker's epoch, the confirmed state)."""
+        """The lag monitor's group state that each other broker has acknowledged, so that the same state is not sent
+        again. Maps a broker id to (that broker's epoch, the acknowledged state).
+        """
         self.is_loaded = False
 
     def find(self, shard: int) -> Mapping[str, WatchedGroup]:

@@ -23,10 +23,11 @@ from protocol.ids import OffsetAndEpoch
 from raft.events import UNKNOWN_END
 
 UNSYNCED_MS_MAX: Final = 1000
-"""How far apart in time the unsynced records at the end of the metadata log can plausibly be. A voter syncs every
+"""The longest plausible time between the first and the last unsynced record of the metadata log. A voter syncs every
 append, so this time is short.
 
-If the intact records after a damaged spot span more time than this, a power failure does not explain the damage.
+A power failure can damage only unsynced records. So if the intact records after a damaged spot span a longer time, a
+power failure does not explain the damage.
 """
 
 
@@ -47,10 +48,9 @@ class LaterBatches(NamedTuple):
     span_ms: int
     """The time between the first and the last intact batch after the damage."""
     changes_span_ms: int
-    """Like `span_ms`, but without any leading batches that have only NoOpRecords.
+    """The time from the first metadata change after the damage to the last intact batch.
 
-    This is the time from the first batch after the damage that has another record, to the last intact batch. It is 0 if
-    there are only NoOpRecords.
+    Any record other than a NoOpRecord counts as a change. The value is 0 if only NoOpRecords follow the damage.
     """
 
 

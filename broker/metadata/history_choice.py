@@ -31,11 +31,11 @@ class HistoryChoice(msgspec.Struct, frozen=True):
     """
 
     choices_min: int
-    """How many runs of `barnabas keep-history` the cluster's metadata must show, at least.
+    """The minimum number of `barnabas keep-history` runs that must be recorded in the cluster's metadata.
 
-    The command records each run in the metadata that it keeps (`protocol/extensions/histories.py`). If this node
-    receives metadata with fewer runs, the command has run here but not on the node whose metadata was chosen. This node
-    then refuses to start.
+    The operator runs that command on each node, to choose one node's metadata. On the chosen node, the command records
+    its run in the metadata (`protocol/extensions/histories.py`). If this node later receives metadata with too few
+    runs, the command has not run on the chosen node. This node then refuses to start.
     """
     raft_epoch_min: int
     """This node votes only for a candidate whose log has reached at least this Raft epoch."""

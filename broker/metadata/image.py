@@ -106,8 +106,10 @@ class ClusterImage(msgspec.Struct, frozen=True):
 
 
 class TopicImage(msgspec.Struct, frozen=True, gc=False):
-    """A topic and its partitions. Like the partitions, it has `gc=False`, so that many topics do not slow down garbage
-    collection.
+    """A topic and its partitions.
+
+    The garbage collector does not track these objects or the partition objects (`gc=False`), so that many topics do not
+    slow it down.
     """
 
     name: str

@@ -110,8 +110,9 @@ class BrokerRegistration(msgspec.Struct, frozen=True, kw_only=True):
         return record, metadata_version.register_broker_record_version
 
     def has_replaced(self, directories: Collection[Uuid]) -> bool:
-        """Whether `directories` are log directories of an earlier machine with the same broker id, which this broker
-        has replaced."""
+        """Whether `directories` belong to an earlier machine that had this broker id, and that has since been
+        replaced.
+        """
         given = set(directories)
         return given.isdisjoint(self.directories) and not given.isdisjoint(self.replaced_directories)
 

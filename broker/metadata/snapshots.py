@@ -1,9 +1,10 @@
 """Decides when a snapshot of the metadata is due, and writes it.
 
-The generator is a metadata publisher. A snapshot is due when enough bytes of the log have been replayed since the last
-snapshot, or enough time has passed. The generator then writes the image that was just published, in time slices. A
-snapshot must end at a batch boundary, so an image whose last record is in the middle of a batch is skipped. One
-snapshot is written at a time. Raft deletes the part of the log that a snapshot covers.
+`SnapshotGenerator` is a metadata publisher, so it sees each new metadata image. A snapshot is due when enough bytes of
+the log have been replayed since the last snapshot, or enough time has passed. The generator then writes the image that
+was just published, in time slices. A snapshot must end at a batch boundary, so an image whose last record is in the
+middle of a batch is skipped. One snapshot is written at a time. Raft deletes the part of the log that a snapshot
+covers.
 
 Counterpart: SnapshotGenerator, SnapshotEmitter (KIP-630, KIP-876).
 """

@@ -22,7 +22,8 @@ P = TypeVar("P", bound=asyncio.BaseProtocol)
 
 
 async def connect(make: Callable[[], P], host: str, port: int) -> P:
-    """Opens a connection with TCP keepalive, because firewalls drop idle connections.
+    """Opens a TCP connection, and returns the protocol object that `make` has created for it. Keepalive is enabled,
+    because firewalls drop idle connections.
 
     Raises ConnectionRefusedError if nothing listens on the port, and another OSError for other failures.
     """

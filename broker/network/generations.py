@@ -28,8 +28,9 @@ OwnGeneration = Callable[[], str]
 
 
 class OtherGenerationError(ConnectionError):
-    """The peer's data comes from a different backup restore than this node's. The message has no subject, because the
-    caller puts the peer's name in front of it.
+    """The peer's data comes from a different backup restore than this node's.
+
+    The error message is worded to follow the peer's name, which the caller prepends: "has the data of ...".
     """
 
 

@@ -50,8 +50,8 @@ class HealthMonitor:
         self._probed_cluster: ClusterImage | None = None
         self._probed_voters: VoterSet | None = None
         self._failing_disks: dict[str, float] = {}
-        """The log directories whose disks are known to be failing, each with the last time that a write or sync was
-        slow there.
+        """The log directories whose disks are known to be failing. Maps each path to the last time at which a write or
+        sync was slow in that directory.
 
         A directory is added if its disk is slow while the controller considers this broker too impaired to replicate.
         It is removed once its disk has not been slow for a while.
@@ -78,8 +78,10 @@ class HealthMonitor:
     def should_ask_elsewhere(self, connection: Connection) -> bool:
         """Whether the client should be sent to another broker to look up its coordinator.
 
-        That is so if two things are true: this broker is cut off from the cluster, and the controller has declared it
-        impaired (by a hung disk or a blocked port).
+        That is so if both hold:
+
+        - This broker is cut off from the cluster.
+        - The controller has declared this broker impaired, because of a hung disk or a blocked port.
 
         Being cut off is not enough, because the rest of the cluster may be down. The declaration shows that a
         controller is working, so the other brokers have newer metadata than this one.
@@ -182,11 +184,11 @@ class HealthMonitor:
         self._failing_disks = {path: slow_s for path, slow_s in self._failing_disks.items() if slow_s > since_s}
 
     def _may_have_missed_metadata(self) -> bool:
-        """Whether this broker's metadata may be outdated, because it has recently heard from neither the quorum leader
-        nor its own followers.
+        """Whether this broker's metadata may be outdated. That is assumed if the broker has recently heard nothing from
+        the quorum leader, and nothing from its own followers.
 
-        The result becomes True at about the earliest time at which another broker could take over this broker's
-        partitions. `_is_cut_off` is a similar check that normally requires a longer silence.
+        The required silence is about the shortest time after which another broker can take over the partitions.
+        `_is_cut_off` is a similar check that normally waits longer.
         """
         is_silent = self._raft.leader_silence_s >= self._services.config.broker_session_timeout_ms / 1000 / 2
         return is_silent and self._has_lost_followers()

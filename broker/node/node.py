@@ -282,8 +282,8 @@ class Node:
         await environment.executor.run(set_logs_aside, choice, image, self._config, self.directories, environment)
 
     def _refuse_lost_quorum(self) -> None:
-        """Raises StartupError if this node is the quorum's only member, but its metadata does not list it as the voter.
-        Such a node would wait forever for a leader.
+        """Raises StartupError if this node is the quorum's only member, but its metadata does not list it as a voter.
+        The node could never elect itself, and would wait forever for a leader.
         """
         voters = self.quorum.raft.voters
         if not voters.ids and self.quorum.metadata_log.end_offset and is_single_node(self._config):

@@ -249,8 +249,8 @@ def _serves_localhost(endpoint: Endpoint, config: NodeConfig) -> bool:
 def _set_options(bound: socket.socket, config: NodeConfig) -> None:
     """Sets the socket options of a listening socket. The connections that it accepts inherit them.
 
-    These are TCP keepalive, TCP_NODELAY and the configured buffer sizes. If no size is configured, none is set, because
-    the kernel's own tuning does better than Kafka's default of 100 KB.
+    The options are TCP keepalive, TCP_NODELAY and the buffer sizes. A buffer size is set only if the user has
+    configured it. The kernel's own tuning does better than Kafka's default of 100 KB.
     """
     bound.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     bound.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

@@ -26,8 +26,10 @@ if TYPE_CHECKING:
     from broker.security.origin import Origin
 
 CRASH_PERIODS: Final = 4
-"""How long the node keeps reporting a crash, as a number of periods (`PERIOD_S` in `broker/environment/refusals.py`).
-Older crashes are ignored."""
+"""The node keeps reporting a crash for this many periods. Older crashes are ignored.
+
+A period normally lasts 15 minutes (`PERIOD_S` in `broker/environment/refusals.py`).
+"""
 _REGISTRY_ADDRESS: Final = "127.0.0.1"
 _MECHANISMS: Final = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER", "GSSAPI")
 """The SASL mechanism names that may be recorded for a failed login. Other names are not recorded, because an

@@ -97,8 +97,10 @@ class RunState(msgspec.Struct, frozen=True, omit_defaults=True):
     """
     pending: PendingRegistration | None = None
     crashes_ms: tuple[int, ...] = ()
-    """The times at which the broker has started after a crash. Only crashes since the last clean shutdown are listed.
-    They are not used to decide which logs are intact."""
+    """The times of the broker's most recent restarts after a crash. A clean shutdown empties the list.
+
+    These times are only reported. They do not affect which logs count as intact.
+    """
 
 
 _NO_PROOF: Final = RunState(-1, None, SyncedTopics())
@@ -228,9 +230,10 @@ class RunStateFile:
     def _pass_on(self, states: dict[LogDirectory, RunState], damaged: set[TopicPartition]) -> None:
         """Rewrites the run state files of the previous run, adding the logs that have lost records (`damaged`).
 
-        Each file has an id of the page cache, which changes at a reboot. The rewritten files keep the ids of the
-        previous run. Suppose that the machine has rebooted since that run, and this start is killed. If the files had
-        the current ids, the next start would not notice the reboot.
+        Each file stores an id that identifies the operating system's page cache. A reboot changes the id, so comparing
+        ids tells a starting broker whether unsynced writes may be lost. This method keeps the id from the previous run.
+        If it stored the current id and this start were killed, the next start would miss a reboot since the previous
+        run.
         """
 
         def after_recovery(directory: LogDirectory) -> RunState:
@@ -335,8 +338,8 @@ class RunStateFile:
     def withdraw(self) -> asyncio.Future[None]:
         """Removes the run state file, and stops writing it for the rest of this run.
 
-        This is done after a clean shutdown. It is also done when a disk fails: the disk may have dropped cached writes,
-        so the file could no longer prove that the logs are complete.
+        Called after a clean shutdown, and when a disk fails. The file normally proves after a crash that no records
+        were lost. A failed disk may have dropped cached writes, so that proof would no longer be true.
         """
         self._is_withdrawn = True
         return self._executor.run(self._remove)

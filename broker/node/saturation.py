@@ -36,7 +36,7 @@ class Sample(NamedTuple):
     level: float
     users: Counter[str]
     total: int
-    """The total use of the resource. Each user's share is computed as a fraction of this total."""
+    """The total use of the resource, such as CPU or memory. Each Kafka user's share is a fraction of this total."""
 
 
 class LevelHistory:

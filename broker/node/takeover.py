@@ -1,4 +1,7 @@
-"""Converts a node's directories at its first start with a file from `barnabas migrate zookeeper`.
+"""Converts the directories of a ZooKeeper-mode broker for use by this node.
+
+This happens at the node's first start with the metadata snapshot that `barnabas migrate zookeeper` has written. The
+conversion creates these files:
 
     meta.properties.migrated      the directory's identity; meta.properties stays unchanged (storage/identity.py)
     partition.metadata            the topic id, for each log that lacks one because it predates Kafka 2.8

@@ -86,8 +86,8 @@ class ClusterFile:
         self._state = node.cluster_file
         self._state.defers_auto_creation = True
         self._modified: dict[str, int | None] = {self._file: None}
-        """Modification times by path, for the cluster file and each schema file that it names. They date from the last
-        attempt to apply or compare the file.
+        """The modification time of the cluster file, and of each schema file that it names, by path. The times were
+        read during the last attempt to apply the cluster file or to compare it with the cluster.
         """
         self._compared: object = None
         """The cluster's metadata when the cluster file was last applied or compared. It has only the parts that a

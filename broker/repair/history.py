@@ -33,7 +33,7 @@ REPAIRS_KEPT: Final = 1000
 class Repair(NamedTuple):
     time_ms: int
     directory_id: Uuid | None
-    """The id of the log directory if its disk caused the damage; otherwise None."""
+    """The id of the log directory whose disk caused the repaired damage. None if the damage had another cause."""
     segment: str
 
 
@@ -53,11 +53,10 @@ class Difference(msgspec.Struct, frozen=True, gc=False):
     None while the records at `offset` still differ.
     """
     search_offsets: dict[int, int] = {}
-    """The progress of comparing the rest of the log, after the records at `offset` match again. Maps each other
-    broker's id to the offset at which the comparison with that broker resumes.
+    """For each other broker's id, the offset at which the comparison with that broker resumes.
 
-    The comparison ends at `search_end`. If it finds another differing record first, it is interrupted, but these
-    offsets are kept.
+    When the replicas' records at `offset` match again, the rest of the log is compared, up to `search_end`. If that
+    comparison finds another differing record, it is interrupted, but these offsets are kept.
     """
 
     @property
@@ -82,8 +81,8 @@ class Difference(msgspec.Struct, frozen=True, gc=False):
 
 
 class Choice(NamedTuple):
-    """The operator's decision which records to keep after a partition's replicas have diverged. The records to keep are
-    those of the replica that was the leader in `leader_epoch`.
+    """The operator's choice of one replica, after a partition's replicas have diverged. The chosen replica is the one
+    that was the leader in `leader_epoch`, and its records are kept.
     """
 
     topic_id: Uuid

@@ -56,8 +56,8 @@ overhead of the calls would be a quarter of the CPU time.
 
 OnRead = Callable[[int], Awaitable[None]]
 OnRepair = Callable[[Replica, Segment, bool], None]
-"""A callback for a repaired segment. The last argument is True if the disk had corrupted bytes. It is False for other
-causes of damage, such as a deleted file.
+"""A callback for a repaired segment. The last argument is True if the damage was a fault of the disk, such as corrupted
+bytes. It is False for other causes, such as a deleted file.
 """
 
 
@@ -400,8 +400,9 @@ class LogRepair:
         return bool(inside) and await peers.count_skipping(inside[0]) != 0
 
     async def _merge(self, peers: Peers) -> None:
-        """Repairs a compacted log: rewrites its closed segments with batches from the in-sync replicas that can supply
-        the most records.
+        """Repairs a compacted log by merging its closed segments with batches from other in-sync replicas.
+
+        The replicas that can supply the most records are asked first.
         """
         log = self._log
         holes = self._log.holes

@@ -42,8 +42,8 @@ class OfflineLeaders:
         """Gives up the leadership of each partition whose log is offline here, if another in-sync replica can take
         over. Call this periodically.
 
-        The replica is assigned to Kafka's LOST directory for that purpose. If the broker can open the log after a
-        restart, it assigns the replica to its real directory again.
+        To force an election, the broker assigns its replica to Kafka's special LOST directory. If the broker can open
+        the log after a restart, it assigns the replica to its real directory again.
         """
         manager = self._manager
         own_id = manager.fetchers.settings.broker_id

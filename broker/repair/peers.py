@@ -116,8 +116,10 @@ class Peers:
                 yield batches
 
     async def compare(self, local: RecordBatch) -> bool:
-        """Compares an intact local batch with an in-sync replica's. Raises OtherRecordsError if the records differ, and
-        returns False if no replica could be read.
+        """Compares an intact local batch with the same offsets on an in-sync replica.
+
+        Returns True if the records are equal, and False if no replica could be read. Raises OtherRecordsError if the
+        records differ.
         """
         for broker_id in self.in_sync:
             with suppress(NoSourceError, DecodeError):

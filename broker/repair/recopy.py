@@ -35,8 +35,10 @@ logger = logging.getLogger(__name__)
 
 PAUSE_S: Final = 0.2
 JOIN_WAIT_S: Final = 10.0
-"""How long to wait for a follower to join the ISR, after a fresh copy of its log has reached the high watermark. If the
-leader accepts the follower's log, the follower joins within this time.
+"""How long a fresh copy of a follower's log waits before it replaces an old log that is longer.
+
+The wait begins when the copy has reached the leader's high watermark. It gives the follower time to join the ISR with
+its old log. If the leader accepts the old log, the follower joins within this time, and the copy keeps waiting.
 """
 
 ReplaceLog = Callable[[Replica, Log, Callable[[], bool]], Awaitable[bool]]
@@ -105,8 +107,8 @@ class LogRecopy:
     def _is_complete(self, copy: Log, high_watermark: int) -> bool:
         """Whether the copy may replace the old log.
 
-        Reaching the leader's high watermark is not enough. A leader that has just started can report too low a high
-        watermark.
+        Reaching the leader's high watermark is not enough, because a leader that has just started can report one that
+        is too low. So the copy must also reach the end of the old log.
         """
         return copy.log_end_offset >= max(high_watermark, self._removed_end, self._old.log_end_offset)
 

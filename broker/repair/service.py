@@ -45,8 +45,8 @@ DIFFERENCES_LISTED: Final = 400
 RECHECK_BYTES_PER_S: Final = 8 << 20
 """Limits the disk reads for a segment that readers keep reporting as damaged.
 
-The segment is verified again only after its size divided by this rate. For example, an 80 MiB segment is verified at
-most every 10 seconds.
+The pause between two verifications of the segment is its size divided by this rate. For example, an 80 MiB segment is
+verified at most every 10 seconds.
 """
 
 
@@ -118,8 +118,8 @@ class RepairService:
         A follower that is still at the same offset in the next survey may be stuck at a damaged batch.
         """
         self._read: dict[TopicPartition, None] = {}
-        """The partitions whose last read position is still to be checked for damage, because a consumer may be stuck
-        there. The dict is used as an ordered set.
+        """The partitions that still have to be checked for damage at the offset where they were last read. A consumer
+        may be stuck at that offset. The dict is used as an ordered set.
         """
         self._gaps: set[tuple[TopicPartition, int]] = set()
         self._missing: dict[str, str] = {}

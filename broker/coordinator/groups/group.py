@@ -20,9 +20,15 @@ from protocol.messages.describe_groups import DescribeGroupsResponse
 from protocol.schema import Message
 
 MEMBER_EPOCH_VERSION: Final = 9
-"""The lowest OffsetCommit version that a member may use if its group has one of the newer protocols."""
+"""The lowest OffsetCommit version that a member may use with the consumer protocol (KIP-848) or the streams
+protocol.
+"""
 STREAMS_RECORD_TYPES: Final = frozenset({17, 19, 20, 21, 22, 23})
-"""The types of the StreamsGroup*Key classes, which are imported only when a streams group exists."""
+"""The record types of streams groups in `__consumer_offsets`.
+
+The numbers are listed here because the StreamsGroup*Key classes that define them are imported only when a streams group
+exists.
+"""
 
 
 class ClientInfo(msgspec.Struct, frozen=True, gc=False):

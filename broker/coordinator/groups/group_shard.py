@@ -149,8 +149,8 @@ class GroupShard:
     def decode(self, key: Buffer, value: Buffer | None) -> CoordinatorRecord:
         """Decodes a record of the log.
 
-        Values that replay does not need are not decoded. The returned record then has the key in place of the value,
-        because None would mean a tombstone.
+        Some record types are replayed without their value, so only their key is decoded. The `value` field of the
+        result then holds the key as a placeholder, because None would mean a tombstone.
         """
         if len(key) < _INT16.size:
             raise DecodeError(f"{self.topic_partition} holds a record with a key of {len(key)} bytes")
@@ -262,9 +262,14 @@ class GroupShard:
     def _remove_orphans(self) -> Iterator[None]:
         """Removes the offsets of deleted topics after the shard is loaded, in case an earlier coordinator missed them.
 
-        A topic counts as deleted if it is missing from this node's metadata. That is safe, because the metadata is
-        recent enough. The topic was created before an earlier coordinator stored its offsets, and this node became the
-        coordinator later still. The metadata already has that last event, so it also has the topic's creation.
+        A topic counts as deleted if it is missing from this node's metadata. A topic cannot be missing merely because
+        the metadata is behind, since these events happened in this order:
+
+        1. The topic was created.
+        2. An earlier coordinator stored offsets for the topic.
+        3. This node became the coordinator.
+
+        This node's metadata already shows event 3, so it includes event 1 too.
         """
         topics: set[tuple[str, Uuid]] = set()
         for offsets in (self.store.committed, *self.store.pending.values()):

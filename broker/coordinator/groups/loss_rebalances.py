@@ -85,11 +85,11 @@ class LossRebalances:
         return old if old is not None and old.group is self._classic.groups.get(group_id) else None
 
     def is_ending(self, group_id: str, generation: int | None, loss: Loss) -> bool:
-        """Whether the coordinator has scheduled a rebalance to end `generation` because of `loss`.
+        """Whether the coordinator has scheduled a rebalance because of `loss`, so that the group leaves `generation`.
 
-        `loss` is the event in which a partition's log lost its last records. The result is True for every generation up
-        to the one in which the rebalance was scheduled. It stays True after the rebalance. If `generation` is None, the
-        group's current generation is checked.
+        `loss` is an event in which a partition's log lost its last records. For example, the rebalance is scheduled in
+        generation 5. The result is then True for generations 0 to 5, even after the rebalance has happened. A
+        `generation` of None stands for the group's current generation.
         """
         old = self._find(group_id)
         if old is None or loss.time_ms < old.since_ms:
@@ -113,7 +113,8 @@ class LossRebalances:
     def stop_waiting(self, group_id: str) -> None:
         """Lets a group's pending rebalance start at the next periodic check.
 
-        Normally the rebalance first waits for the group to commit an offset in every partition.
+        The rebalance was scheduled because a log has lost records. Without this call, it would first wait for the group
+        to commit an offset in every partition.
         """
         self.by_group[group_id].wait_ms = 0
 
@@ -129,9 +130,10 @@ class LossRebalances:
     def _needs_rebalance(self, group: ClassicGroup, has_read_lost_records: Callable[[], bool]) -> bool:
         """Whether a group should rebalance after its topics have lost records.
 
-        Without a rebalance, members may keep positions beyond the log's new end. With a rebalance, they reset their
-        positions in partitions that have no committed offset. Either choice can skip records, so this method picks the
-        less risky one.
+        Both choices can make the group skip records, so this method picks the less risky one:
+
+        - Without a rebalance, members may keep positions beyond the log's new end.
+        - With a rebalance, members go to `auto.offset.reset` in partitions that have no committed offset.
         """
         has_all_offsets = self._classic.rebalances.has_all_offsets(group)
         if not group.validates_positions:

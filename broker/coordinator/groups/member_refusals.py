@@ -49,7 +49,9 @@ _CONFLICTS: Final = frozenset(
         MemberCause.GROUP_FULL,
     }
 )
-"""The reasons for rejecting a joining member that can go away when the group's current members time out."""
+"""The causes of a rejected join that are conflicts with the group's current members. Such a conflict can end by itself
+when those members time out.
+"""
 _CAUSES_WITH_MESSAGE: Final = {
     ErrorCode.INVALID_REGULAR_EXPRESSION: MemberCause.INVALID_PATTERN,
     ErrorCode.STREAMS_INVALID_TOPOLOGY: MemberCause.INVALID_TOPOLOGY,
@@ -224,7 +226,11 @@ def _build_key(applicant: Applicant, cause: MemberCause) -> RefusalKey:
 
 
 def _name_type(group: Group) -> str:
-    """Returns a group's type, for comparison with `Applicant.type`. A group with only offsets counts as consumer."""
+    """Returns a group's type, for comparison with the type that a joining client asks for (`Applicant.type`).
+
+    For a classic group, this is its protocol type. A classic group that only stores offsets has no protocol type, so
+    the result is "consumer".
+    """
     return (group.protocol_type or CONSUMER_PROTOCOL_TYPE) if isinstance(group, ClassicGroup) else group.kind.value
 
 

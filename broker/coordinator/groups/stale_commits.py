@@ -59,8 +59,8 @@ if TYPE_CHECKING:
 
 TOPICS_PER_GROUP_MAX: Final = 1000
 DEFAULT_START_MS: Final = 60_000
-"""How long OffsetFetch returns 0 instead of "no offset" for a recreated topic's partitions. The time counts from the
-old topic's deletion.
+"""After a topic is deleted and recreated, OffsetFetch returns 0 instead of "no offset" for its partitions. It does so
+for this long, counted from the deletion.
 
 The time is limited, because monitoring tools mistake the 0 for a real commit.
 """
@@ -74,7 +74,7 @@ CommittedPartition = OffsetCommitRequest.OffsetCommitRequestPartition
 class _Deletions:
     """The topics that were deleted while one group was reading them.
 
-    The entries do not carry over to a later group with the same id.
+    If the group is deleted and a new group gets the same id, this object does not apply to the new group.
     """
 
     group: ClassicGroup | ConsumerGroup
@@ -87,8 +87,8 @@ class _Deletions:
     then.
     """
     has_commits: bool = False
-    """Whether either holds: the group had offsets when its topic was deleted, or it committed some before the topic was
-    recreated.
+    """Whether the group is known to commit offsets. Offsets count if they existed when the topic was deleted, or if
+    they were committed before the topic was recreated.
     """
     has_new_partitions: bool = False
     """Whether a recreated topic has partitions that the group's assignment lacks.
@@ -114,7 +114,9 @@ class StaleCommits:
         self.by_group: dict[str, _Deletions] = {}
 
     def finish_loading(self) -> Iterator[None]:
-        """Finds the subscribed topics of classic groups that were deleted before this broker became the coordinator."""
+        """Finds the topics that classic groups still subscribe to, but that no longer exist. These topics count as
+        deleted before this broker became the coordinator.
+        """
         for group in list(self._classic.groups.values()):
             if missing := [name for name in group.subscribed_topics or () if self._topics.id_of(name) is None]:
                 self._note(group, group.generation_id, _count_assigned(group), missing)

@@ -1,8 +1,10 @@
-"""Protects partitions without a committed offset when the coordinator itself starts a rebalance.
+"""Keeps a group from skipping records when the coordinator itself starts a rebalance.
 
-After a rebalance, members start reading such partitions at `auto.offset.reset`, which can skip records. So the
-coordinator first commits the start offset of each empty partition, and gives the group time to commit in the other
-partitions.
+After a rebalance, a partition without a committed offset is read from `auto.offset.reset`, which can skip records. So
+the coordinator first tries to get an offset committed in each such partition:
+
+- If the partition is empty, the coordinator commits its start offset.
+- If the partition has records, the coordinator gives the group time to commit.
 """
 
 from __future__ import annotations

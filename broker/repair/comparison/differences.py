@@ -36,8 +36,8 @@ from broker.replication.replica_manager import ReplicaManager
 from protocol.ids import TopicPartition, Uuid
 
 Proofs = Mapping[Replica, Mapping[int, Proof]]
-"""The proof that local replicas have different records than other brokers. It is keyed by local replica, and then by
-the other broker's id.
+"""Proofs that this broker's replicas have different records than the replicas on other brokers. Maps local replica ->
+the other broker's id -> proof.
 """
 
 CHECKS_AT_ONCE: Final = 20
@@ -45,8 +45,8 @@ CHECKS_AT_ONCE: Final = 20
 up to three batches on each replica.
 """
 SEARCH_BYTES: Final = 32 << 20
-"""About how many bytes of the logs one call of `search_some` compares with each other broker, before it saves its
-progress.
+"""One call of `search_some` compares about this many bytes of the logs with each other broker. It then saves its
+progress and returns.
 """
 REPORT_VALID_S: Final = 60.0
 """How long another broker's report that replicas have different records stays valid. The brokers with those replicas
@@ -75,8 +75,8 @@ class Differences:
         self._pace = pace
         self._own_id = manager.fetchers.settings.broker_id
         self._suspects: dict[Replica, int] = {}
-        """For each replica, an offset at which another broker or a repair has seen records that differ between
-        replicas. This broker has not confirmed the difference yet.
+        """The suspected differences between replicas, which this broker has yet to confirm. Maps a local replica to the
+        offset at which another broker, or a repair, has seen differing records.
         """
         self._reports: dict[Replica, _Report] = {}
         """The differences that other brokers have reported at offsets which this broker no longer has on its local
@@ -233,8 +233,10 @@ class Differences:
         return -1 if replica is None else replica.state.partition_epoch
 
     def _is_replica_gone(self, known: Difference) -> bool:
-        """Whether this broker has deleted its replica of a partition. `known` is the stored difference between that
-        partition's replicas. A replica that is offline or not loaded yet does not count as deleted.
+        """Whether this broker has deleted its replica of the partition that `known` refers to.
+
+        `known` is a stored note that the partition's replicas have different records. A replica that is offline or not
+        loaded yet does not count as deleted.
         """
         manager, name = self._manager, TopicPartition(known.topic, known.partition)
         if manager.find(*name) is not None:

@@ -30,8 +30,10 @@ from storage.damage.range_reader import RangeDigest, RangeRecords, read_digest, 
 from storage.log import Log
 
 RANGE_BYTES: Final = 4 << 20
-"""The most bytes of its log that a broker reads to answer another broker's comparison query. The asking broker then
-reads the same offsets from its own log. These may take more bytes there, so it may read four times as much.
+"""The most bytes that a broker reads from its log to answer another broker's comparison query.
+
+The asking broker then reads the same offsets from its own log, where the records may take more space. So the asking
+broker's limit is four times this value.
 """
 CALL_BYTES: Final = 16 << 20
 """The most bytes that a broker reads to answer one comparison call, which can hold many queries. The remaining queries
@@ -94,7 +96,9 @@ class Responder:
         return results
 
     async def read(self, queries: Sequence[Query]) -> list[Result]:
-        """Answers this broker's own comparison queries, reading only below its high watermarks."""
+        """Reads the local replicas for a comparison that this broker has started. Returns one result per query. Only
+        committed records are read.
+        """
         return await self._read_all(queries, is_own=True)
 
     def is_comparable(self, replica: Replica) -> bool:

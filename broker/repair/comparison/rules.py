@@ -32,8 +32,8 @@ class DigestComparison(NamedTuple):
     equal_bytes: int
     different: list[range]
     unknown: list[range]
-    """The offset ranges that cannot be compared, because the two replicas' digests cover ranges with different
-    boundaries there.
+    """The offset ranges in which two replicas cannot be compared by their digests (checksums). The replicas have no
+    digests with matching start and end offsets for these ranges.
     """
     unknown_bytes: int
     """An upper bound for the size of the `unknown` ranges."""
@@ -42,12 +42,13 @@ class DigestComparison(NamedTuple):
 def find_comparable_end(replica: ReplicaFacts, leader_epoch: int, committed_end: int) -> int | None:
     """Returns the offset up to which a replica must have the same records as the leader of `leader_epoch`.
 
-    - If the replica is that leader, all its committed records must match. The same goes for a follower that has fetched
-      from that leader without diverging. A follower learns the high watermark late. So the result may be as high as
-      `committed_end`, the high watermark that the caller knows.
-    - Otherwise, if the replica is in the ISR, the records below its own high watermark must match.
-    - If the replica is outside the ISR, or in another leader epoch, the result is None. After an unclean election or a
-      data loss, even its committed records may differ from the leader's.
+    - If the replica is that leader, all its committed records must match.
+    - The same holds for a follower that has fetched from that leader without diverging. A follower learns the high
+      watermark late. So the result may be as high as `committed_end`, the high watermark that the caller knows.
+    - For any other follower in the ISR, the records below its own high watermark must match.
+    - For any other follower outside the ISR, the result is None. It is also None for every replica in a different
+      leader epoch. After an unclean election or a data loss, even the committed records of these replicas may differ
+      from the leader's.
     """
     if replica.leader_epoch != leader_epoch:
         return None
@@ -119,12 +120,12 @@ def update_hashes(
 
 
 def mark_removed(result: Result, offset: int, own_difference: int | None) -> Result:
-    """Returns `RemovedRecord` if a replica has lost a disputed record to retention or compaction. Otherwise returns
-    `result`, the result of reading the replica at `offset`.
+    """Returns `RemovedRecord` if retention or compaction has removed a record that differed between replicas. Otherwise
+    returns `result`, which is the result of reading this replica at `offset`.
 
-    `own_difference` is the offset at which this replica's record was found to differ from another replica's, or None.
-    A record counts as removed only if `offset` equals `own_difference`, because the replica is known to have had a
-    record there. At any other offset, a missing record may never have been there, for example in a freshly copied log.
+    `own_difference` is the offset at which this replica's record was found to differ, or None. A missing record counts
+    as removed only at that offset, because the replica is known to have had a record there. At any other offset, the
+    replica may never have had a record, for example if its log was freshly copied.
     """
     is_truncated = isinstance(result, Bounds) and offset >= result.log_end_offset
     is_removed = offset == own_difference and _lacks_offset(result, offset) and not is_truncated

@@ -45,10 +45,11 @@ BATCH_BYTES: Final = 256 << 20
 SMALL_END_BYTES: Final = 4 * RANGE_BYTES_MIN
 SMALL_END_SHARE: Final = 1 / 12
 START_SPREAD_S: Final = 2.0
-"""How much earlier another broker's scrub may start than this broker's, when one command requests both.
+"""The tolerated difference between the start times of scrubs that one command has requested on several brokers.
 
-A scrub that a user has requested compares its digests (checksums) only with fresh digests from other brokers. Digests
-count as fresh if they were computed at most this long before the scrub started.
+A requested scrub compares its digests (checksums) only with fresh digests from other brokers. But another broker may
+have started a little earlier. So digests still count as fresh if they were computed up to this long before the local
+scrub started.
 """
 WAIT_MAX_S: Final = 600.0
 POLL_S: Final = 0.02
@@ -146,7 +147,9 @@ class PassComparison:
         return any(each.unread_bytes for each in self._waiting)
 
     async def compare_batch(self) -> None:
-        """Compares the logs that the scrubber has read since the last call with their other replicas."""
+        """Compares each log that the scrubber has read since the last call. Each log is compared with the partition's
+        replicas on other brokers.
+        """
         batch, self._waiting, self._waiting_bytes = self._waiting, [], 0
         by_broker = defaultdict(list)
         for scrubbed in batch:

@@ -75,9 +75,10 @@ class Search:
         self._reads.clear()
 
     def take(self, own: Result, other: Result) -> None:
-        """Advances the search with this broker's and the other broker's results for `next_read`.
+        """Advances the search for a record that differs between two replicas.
 
-        The offset range in `own` must not end later than the range in `other`.
+        Both brokers have read the offset range that the search asked for (`next_read`). `own` is this broker's result,
+        and `other` is the other broker's. The range in `own` must not end later than the range in `other`.
         """
         if isinstance(own, TryLater) or isinstance(other, TryLater):
             return

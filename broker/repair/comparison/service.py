@@ -129,10 +129,10 @@ class ComparisonService:
         return state.leader_id if state.leader_id >= 0 else None
 
     async def _compare_last_batches(self, broker_id: int, replicas: Sequence[Replica]) -> bool:
-        """Compares replicas that have rejoined their leader with the replicas on broker `broker_id`. Only one batch per
-        replica is compared: the last batch that the replica had before it rejoined.
+        """Checks that each of the local `replicas` agrees with the same partition on broker `broker_id`.
 
-        Returns False if some comparisons must be retried.
+        These replicas have recently rejoined their leader. Only one batch per replica is compared: the last batch that
+        it had before it rejoined. Returns False if some comparisons must be retried.
         """
         returned = self._manager.fetchers.returned_followers
         is_complete = True

@@ -83,7 +83,9 @@ class CleanerStats:
         self.delay_ms = 0
         """The longest time by which a log exceeded max.compaction.lag.ms at the last inspection."""
         self._last: deque[CompactionStats] = deque()
-        """The statistics of the most recent compaction passes. As many are kept as passes can run at the same time."""
+        """The statistics of the last N compaction passes, where N is the number of passes that can run at the same
+        time.
+        """
 
     def looked(self, now_ms: int, dirty_ratio: float, delay_ms: int) -> None:
         self.last_inspection_ms, self.dirty_ratio, self.delay_ms = now_ms, dirty_ratio, delay_ms
@@ -181,8 +183,8 @@ class _Inspection:
         )
 
     def roll_inspected_segment(self, log: Log, now_ms: int) -> None:
-        """Rolls the active segment, unless a write has already rolled it since the log was checked for due
-        compaction.
+        """Rolls the segment that was active when the log was inspected. Does nothing if a write has rolled that segment
+        in the meantime.
         """
         if log.active is self._segments[-1]:
             log.roll(now_ms)
@@ -294,8 +296,9 @@ class LogCleaner:
 
     @property
     def dead_compactors(self) -> int:
-        """The number of logs whose last compaction pass failed because the compactor process died. The number is one
-        higher while the cleaner cannot start any compactor process."""
+        """The number of logs whose last compaction pass failed because the compactor process died. If the cleaner
+        cannot start a compactor process at all, that counts as one more.
+        """
         failures = [*self._failures.values(), *([] if self._compactor_failure is None else [self._compactor_failure])]
         return sum(failure.has_ended_compactor for failure in failures)
 

@@ -448,8 +448,9 @@ class DirectoryMoves:
 
 
 def _copy_some(current: Log, future: Log, leader_epoch: int, now_ms: int, copies: int) -> tuple[_CopyStatus, int]:
-    """Copies up to `copies` chunks from the current log to the future log. Returns the copy's status, and the number of
-    bytes copied.
+    """Copies the next records from the current log to the future log (the log in the move's target directory).
+
+    `copies` is the maximum number of chunks to copy. Returns the status of the copying, and the number of bytes copied.
     """
     if _has_diverged(current, future):
         return _CopyStatus.PARTED, 0

@@ -161,9 +161,9 @@ class Flusher:
     def _flush_alone(self, replica: Replica, up_to: int | None) -> None:
         """Flushes one log immediately, instead of with the next group of logs.
 
-        A flush can begin only between two writes to the log. In a slow directory, a busy log is being written almost
-        all the time, so it would miss one group after another. If a log misses its group, this method is therefore
-        called as soon as the current write ends.
+        Logs are normally flushed in groups, and a log's flush can begin only between two writes. In a slow directory, a
+        busy log is being written almost all the time, so it would miss one group after another. So when a log has
+        missed its group, this method is called as soon as the current write ends.
         """
         log = replica.log
         if log.failure is not None or replica.is_stopped:

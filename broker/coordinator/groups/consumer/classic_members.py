@@ -151,8 +151,8 @@ class ClassicMembers:
     ) -> CoordinatorResult[None]:
         """Converts a consumer group to a classic group, because all its members now use the classic protocol.
 
-        This happens when the last member with the consumer protocol is static, and restarts with the classic protocol.
-        If all members already have their target assignment, no rebalance is needed.
+        This happens when a static member restarts with the classic protocol, and it was the last member that used the
+        consumer protocol. If all members already have their target assignment, no rebalance is needed.
         """
         assert change.present is not None
         is_stable = not (change.has_new_topics or change.has_new_pattern or self._is_assignment_stale(group)) and all(

@@ -63,7 +63,9 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         self.asks_for_protocols = False
         """Whether classic members must rejoin, so that the coordinator learns all their protocols. Not stored."""
         self.has_partition_metadata = False
-        """Whether the log has a partition metadata record for this group, as Apache Kafka before 4.1 wrote."""
+        """Whether the log has a partition metadata record for this group. Only Apache Kafka before 4.1 wrote such
+        records.
+        """
         self.resetting_until_ms: dict[str, int] = {}
         """Maps the name of a deleted topic to a time. Until that time, members may still be resetting their offsets in
         the topic (stale_commits.py). Kept only in memory.

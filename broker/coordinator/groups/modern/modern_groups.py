@@ -33,7 +33,9 @@ class ModernGroups(Generic[G, D]):
         raise NotImplementedError
 
     def _replay_other(self, group: G, key: Any, value: Any) -> None:
-        """Replays a record whose type is not common to consumer, share and streams groups."""
+        """Replays a record whose type is specific to this kind of group. The base class replays the record types that
+        consumer, share and streams groups have in common.
+        """
         raise NotImplementedError
 
     def _describe_group(self, group: G) -> D:

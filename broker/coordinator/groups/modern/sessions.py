@@ -57,7 +57,9 @@ class MemberSessions(Generic[G, E]):
         self.await_revocation(group_id, member)
 
     def prolong(self, group_id: str, member: E, timeout_ms: int | None = None) -> None:
-        """Restarts a member's session timer. If `timeout_ms` is None, the member's session timeout is looked up."""
+        """Restarts a member's session timer. `timeout_ms` defaults to the session timeout that applies to the
+        member.
+        """
         if timeout_ms is None:
             timeout_ms = self._session_timeout_ms(group_id, member)
         self._set_deadline(SESSION, group_id, member.member_id, timeout_ms, "missed its session timeout")

@@ -36,7 +36,7 @@ class TopicMetadataCache:
         self._metadata: dict[str, TopicMetadata] = {}
         """Cached metadata by topic name. An entry is recomputed when its topic changes in the metadata image."""
         self.created_offset = -1
-        """The offset in the metadata log at which any topic was most recently created."""
+        """The offset in the metadata log of the most recent topic creation."""
 
     @property
     def image(self) -> TopicsImage:
@@ -44,8 +44,10 @@ class TopicMetadataCache:
 
     @property
     def offset(self) -> int:
-        """The current offset in the metadata log. It is stored along with the topics that a regular expression has
-        matched.
+        """The metadata log offset of the current metadata image.
+
+        When a subscription's regular expression is matched against the topics, this offset is stored with the result.
+        It later shows whether topics have been created since.
         """
         return self._image().offset
 

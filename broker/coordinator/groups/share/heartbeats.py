@@ -136,8 +136,8 @@ class _Heartbeat:
         return group.epoch + 1
 
     def _reconcile(self, member: ShareMember, epoch: int) -> ShareMember:
-        """Returns a copy of the member that has its target assignment, except in topics that it no longer subscribes
-        to.
+        """Returns the member with its target assignment as its current assignment. Topics that the member no longer
+        subscribes to are left out.
         """
         group = self._group
         target_epoch, target = group.assignment_epoch, group.target.get(member.member_id, NOTHING_ASSIGNED)

@@ -132,10 +132,10 @@ class StreamsHeartbeats:
     def _member(
         self, group: StreamsGroup, request: Request, reported: Tasks | None, new: list[CoordinatorRecord]
     ) -> tuple[str, StreamsMember]:
-        """Finds or creates the member that sent a heartbeat. Returns (stored member id, state before this request).
+        """Finds or creates the member that sent a heartbeat. Returns (stored id, member).
 
-        For a restarted static member, the stored member id is its old id, while the returned state already has its new
-        id.
+        `member` is the state to which the request's changes will be applied. The stored id is normally that member's
+        id. For a restarted static member the two differ: the stored id is the old id, and `member` has the new one.
         """
         member_id, instance_id = request.member_id, request.instance_id
         if request.member_epoch != JOINING_EPOCH:

@@ -132,9 +132,9 @@ class _Plan:
     def _best_state_holder(self, task: Task) -> _Thread | None:
         """Chooses a member for a task, among the members that have a copy of the task's state.
 
-        The member with the best copy (see `_state_holders`) wins, unless another one has both fewer tasks and a less
-        loaded process. A member is skipped if its process has already been given the task. Returns None if no member
-        remains.
+        The members are tried in the order of `_state_holders`, best copy first. A later member is preferred only if it
+        has fewer tasks and its process is less loaded. A member is skipped if its process has already been given the
+        task. Returns None if no member remains.
         """
         best = None
         for each in self._state_holders.get(task, ()):

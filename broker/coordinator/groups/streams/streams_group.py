@@ -40,8 +40,8 @@ class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
         super().__init__(group_id)
         self._topics = topics
         self.metadata = StreamsGroupMetadataValue(epoch=FIRST_EPOCH)
-        """The group's last metadata record. The next record copies this record's topology description fields, which
-        only Apache Kafka uses.
+        """The last metadata record of the group. It has fields that describe the topology, which only Apache Kafka
+        uses. These fields are kept so that they can be copied into the group's next metadata record.
         """
         self.topology: Topology | None = None
         self.holders: dict[Task, set[str]] = {}
@@ -123,7 +123,8 @@ class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
         return [] if self._layout is None else [topic.name for topic in self._layout[1].to_create]
 
     def layout(self, topology: Topology) -> tuple[int, TopologyLayout]:
-        """Returns the current hash of the topology's topics, and the layout of its tasks and internal topics.
+        """Returns (hash, layout) for a topology. The hash covers the current metadata of the topology's topics. The
+        layout describes its tasks and internal topics.
 
         `topology` is the group's current topology, or the first topology of a new group.
         """

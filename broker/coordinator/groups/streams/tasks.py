@@ -47,7 +47,10 @@ class Tasks(NamedTuple):
         return any(not mine.isdisjoint(theirs) for mine, theirs in zip(self, other, strict=True))
 
     def listed(self, make: Callable[..., T]) -> list[list[T]]:
-        """Returns the active, standby and warm-up lists for a message. `make` builds the entry for one subtopology."""
+        """Returns three lists for a Kafka message: the active, the standby and the warm-up tasks.
+
+        Each list has one entry per subtopology, which is built by calling `make`.
+        """
         return [
             [make(subtopology_id=name, partitions=partitions) for name, partitions in by_subtopology(role).items()]
             for role in self
