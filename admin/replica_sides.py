@@ -41,7 +41,7 @@ class KeepPlan(NamedTuple):
     source: int
     """The broker whose replica is kept. It leads the partition while the other brokers copy its log."""
     order: list[int]
-    """The partition's replica list for the time in which the other brokers copy the log of `source`.
+    """The replica list that the partition has while the other brokers copy the log from the broker `source`.
 
     `source` is first, so that it stays the leader even after a preferred leader election.
     """

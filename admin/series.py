@@ -278,7 +278,11 @@ class ClusterSeries:
         return series
 
     def find_registered_brokers(self) -> set[int]:
-        """Returns the registered brokers, even those that are down, according to each reply's newest data point."""
+        """Returns the ids of the registered brokers, including those that are down.
+
+        Each data point lists the registered brokers. The result combines the lists from each broker's newest data
+        point.
+        """
         return {broker for each in self.replies.values() if each.points for broker in each.points[-1].brokers}
 
 

@@ -50,9 +50,9 @@ class VoterStatus(NamedTuple):
         return sorted(each for each in self.observers if each.id in self.silent)
 
     def controller(self, seat: VoterKey) -> Controller:
-        """Returns a `Controller` with the node id and directory id in `seat`.
+        """Adds endpoints to `seat`, a pair of node id and directory id, and returns the result as a `Controller`.
 
-        Its endpoints are copied from the current voter with the same node id.
+        The endpoints are copied from the current voter with the same node id.
         """
         return Controller(*seat, self.endpoints.get(seat.id, {}))
 

@@ -230,9 +230,9 @@ class _Planner:
     def _free_weights(self) -> list[float]:
         """Returns each broker's free bytes, counting the space of its very small replicas as free.
 
-        A broker's target size is limited by its capacity, which is computed as used bytes plus free bytes. The used
-        bytes leave out very small replicas. If those replicas still reduced the free bytes, moving one would seem to
-        change the capacity.
+        The planner computes a broker's capacity as used bytes plus free bytes, and limits the broker's target size to
+        that. Very small replicas do not count as used bytes. So their space must count as free, or moving one of them
+        would seem to change the capacity.
         """
         free = {broker: sum(paths.values()) for broker, paths in self._free.items()}
         for partition, weight in enumerate(self._weights):

@@ -30,7 +30,9 @@ MIN_BAND_BYTES: Final = 1_000_000
 MIN_GAIN: Final = 0.05
 """How much a move must improve the size balance to be worthwhile, as a fraction of the bytes that the move copies."""
 SWAP_CANDIDATES: Final = 24
-"""How many replicas the search for a swap tries on each side: in the source bin, and in the target bin."""
+"""When the balancer looks for two replicas to swap between two brokers or directories, it tries at most this many
+replicas on each side.
+"""
 
 Transfer = Callable[[int, int, int], int]
 """A function `(source, target, limit)` that moves up to `limit` replicas between two brokers or directories.
@@ -108,8 +110,8 @@ class ReplicaBalancer:
         """Evens out `loads` by calling `transfer(source, target)` repeatedly.
 
         The source is the fullest broker or directory, and the target the emptiest. If a transfer fails, the next
-        emptiest target is tried. `are_apart` says whether two loads differ enough for a transfer, and the loop ends
-        when no such pair is left to try.
+        emptiest target is tried. `are_apart(source, target)` says whether the two loads differ enough for a transfer.
+        The loop ends when no such pair is left to try.
         """
         sources = list(self._bins)
         failed: set[tuple[int, int]] = set()

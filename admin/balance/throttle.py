@@ -57,8 +57,8 @@ _RATE_MARK: Final = 7_613
 def _is_of(lists: ThrottledReplicas, copies: Copies) -> bool:
     """Whether a topic's lists of throttled replicas were set by a reassignment tool, rather than by hand.
 
-    Barnabas's lists are recognized by a marker entry. Kafka's tool adds no marker. Its lists are recognized because
-    they contain every replica that sends or receives data in `copies`.
+    Barnabas adds a marker entry to the lists that it sets. Kafka's tool adds no marker. So unmarked lists count as that
+    tool's if they contain every replica that sends or receives data in the reassignment (`copies`).
     """
     return lists.is_marked or (
         bool(copies)
@@ -87,9 +87,10 @@ def set_rates(client: Client, brokers: Collection[int], keys: Sequence[str], rat
 
 
 def marked_rate(rate: int) -> int:
-    """Rounds a throttle rate down so that it ends in four fixed digits.
+    """Rounds a throttle rate down so that its last four digits have a fixed value.
 
-    By these digits, a later `rebalance` or `decommission` can distinguish the rate from one that a user has set.
+    These digits mark the rate as set by `rebalance` or `decommission`. A later run can then tell it from a rate that a
+    user has set.
     """
     return rate - (rate - _RATE_MARK) % _RATE_MODULUS
 

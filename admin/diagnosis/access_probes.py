@@ -1,4 +1,6 @@
-"""Single attempts to use a node as an application does: a login at its listener, and a schema registry request."""
+"""Probes that use a node as an application would. One logs in at a client listener, and one sends a request to the
+schema registry. Each probe makes a single attempt.
+"""
 
 from __future__ import annotations
 

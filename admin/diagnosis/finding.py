@@ -31,7 +31,9 @@ class Finding(NamedTuple):
     kind: Kind
     severity: Severity
     text: str
-    """What is wrong. It begins with an ordinary word, which displays can capitalize."""
+    """What is wrong. The text begins with an ordinary word rather than a name, so that it can be capitalized for
+    display.
+    """
     remedy: str
     """The fix, with commands and settings to copy on lines of their own (`remedy.py`)."""
     subject: str = ""

@@ -50,7 +50,7 @@ class Urgency(Enum):
     NOTE_SENT_AFTER_INIT = "note, sent after `init`"
     """A note for which `doctor --watch` sends an alert only in a cluster that `barnabas init` has set up.
 
-    The watcher can tell from the finding itself: `Finding.topic` is filled in only in those clusters.
+    `doctor --watch` recognizes such a cluster by the finding's `topic` field, which is set only in these clusters.
     """
     NOTE = "note"
 

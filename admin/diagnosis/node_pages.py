@@ -69,7 +69,9 @@ class NodePages:
     """The `/diagnosis` HTTP pages of a cluster's nodes, each fetched on demand."""
 
     def __init__(self, client: Client, addresses: Sequence[Address]) -> None:
-        """Uses the HTTP `addresses` that the user gave. If there are none, they are found in the brokers' settings."""
+        """`addresses` are the nodes' HTTP addresses, as given by the user. If the list is empty, each broker's address
+        is looked up in its settings.
+        """
         self._client = client
         self._addresses = addresses
 

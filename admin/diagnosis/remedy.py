@@ -29,7 +29,10 @@ def join_steps(*steps: str) -> str:
 
 
 def split_remedy(remedy: str) -> list[RemedyLine]:
-    """Returns the lines of a remedy for display, with the advice as sentences."""
+    """Splits a remedy (the fix that `doctor` suggests) into lines for display.
+
+    Lines of advice get a capital letter and a full stop. Commands and settings only lose their indentation.
+    """
     return [
         RemedyLine(line.removeprefix(INDENT), True) if line.startswith(INDENT) else RemedyLine(as_sentence(line), False)
         for line in remedy.split("\n")

@@ -206,7 +206,9 @@ class Broker(Struct):
     is_fenced: bool = False
     probe: Probe | None = None
     listeners: Listeners | None = None
-    """The broker's listeners. Collected only at the bootstrap address, and only if an advertised address is wrong."""
+    """The broker's listeners. They are collected only if an advertised address is wrong, and only for the broker that
+    responds at the bootstrap address.
+    """
     client_listener: AccessProbe | None = None
     registry: AccessProbe | None = None
     open_access: list[OpenAccess] = []
@@ -277,7 +279,11 @@ class Partition(Struct, gc=False):
     size_bytes: int = 0
     """The size of the partition's largest replica, among the replicas that brokers have reported."""
     target_replicas: list[int] = []
-    """The replicas after any running reassignment. Collected only if some replicas share a machine."""
+    """The replicas that the partition will have once its running reassignment ends. Empty if the replicas stay the
+    same.
+
+    This is collected only for topics that have several replicas of a partition on one machine.
+    """
 
 
 class Topic(Struct):
@@ -289,7 +295,11 @@ class Topic(Struct):
     It is fetched only for internal topics, and for topics whose replicas lag or share a machine.
     """
     is_tiered: bool = False
-    """Whether the topic has remote.storage.enable set. This is fetched only if no broker has tiered storage."""
+    """Whether the topic has remote.storage.enable set.
+
+    `doctor` needs this only to report topics that ask for tiered storage although no broker has it. So the setting is
+    fetched only if no broker has tiered storage.
+    """
     durability: dict[str, str] = {}
     """The topic's own settings that affect durability. Collected only in a cluster from `barnabas init`."""
 
@@ -345,7 +355,10 @@ class OpenTransaction(Struct):
     Only then will the coordinator write the commit or abort marker to this partition.
     """
     is_confirmed: bool = False
-    """Whether a second check found the transaction still open, after its coordinator had been queried."""
+    """Whether the transaction was still open when its partition was checked a second time.
+
+    The second check follows the query to the coordinator, because the transaction may have ended in the meantime.
+    """
 
 
 class Group(Struct):
@@ -353,7 +366,7 @@ class Group(Struct):
 
     id: str
     generations: int = 0
-    """How often the group has rebalanced recently. The field `minutes` has the length of that period."""
+    """The number of the group's recent rebalances. The field `minutes` says over how many minutes they were counted."""
     minutes: float = 0.0
     quiet_s: float = 0.0
     """The time since the group's last rebalance ended."""

@@ -56,7 +56,10 @@ def evaluate_snapshot(snapshot: Snapshot, ignored: Collection[str]) -> Check:
 
 
 def report_failure(cause: str) -> Check:
-    """Returns the `Check` that stands for a check which failed with an exception. `cause` describes the exception."""
+    """Returns the result to use when a check of the cluster has raised an exception.
+
+    The result has a single critical finding, whose text includes `cause`, a description of the exception.
+    """
     remedy = advise("check the watcher's log, and run this with the watcher's options", "barnabas doctor")
     return Check(
         [Finding(kinds.CHECK_FAILED, Severity.CRITICAL, f"the cluster cannot be checked: {cause}", remedy)], None

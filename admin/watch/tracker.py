@@ -37,9 +37,10 @@ CHECKS_PER_REBALANCE_READ: Final = 10
 class _Problem:
     finding: Finding
     gaps: frozenset[str] | None
-    """The brokers and snapshot parts that were missing from the last check that found this problem.
+    """`Check.gaps` of the last check that found this problem.
 
-    See `Check.gaps`.
+    It names the brokers, and the parts of the cluster snapshot, that could not be checked then. None means that nothing
+    could be checked.
     """
     lasted_s: float = 0.0
     absent_since_s: float | None = None

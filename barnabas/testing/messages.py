@@ -229,7 +229,9 @@ class Fault:
     delay_s: float = 0.0
     disconnects: bool = False
     is_late: bool = False
-    """Whether the request takes effect before the connection is closed without a response."""
+    """For a fault that closes the connection: whether the node first processes the request, so that only the response
+    is lost.
+    """
     times: int | None = None
     client_id: str | None = None
 

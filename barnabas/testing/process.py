@@ -59,7 +59,7 @@ class NodeProcess:
         self._log: Any = None
         self._command: list[str] = []
         self.deferred: list[Request] = []
-        """The requests that `tell` could not send because the node was paused or down.
+        """The requests that the method `tell` could not send because the node was paused or down.
 
         They are sent when the node runs again.
         """

@@ -214,8 +214,10 @@ def check_remote_segments(
     Returns three values:
 
     - a description of the first problem that would make a restore fail, or an empty string;
-    - the ids of the missing or damaged segments; those that another segment has replaced come last;
-    - two estimates of index sizes: the bytes that this check has read, and the total for all segments.
+    - the ids of the missing or damaged segments. Segments that are no longer needed, because another segment has
+      replaced them, come last;
+    - a `ReadUsage` with two estimates: the bytes of segment indexes that this check has read, and the total size of all
+      segments' indexes.
     """
     backups, events = pickle.loads(tiered_logs)
     state = RemoteLogState()

@@ -32,8 +32,9 @@ MANY_RANGES: Final = 32
 """A tiny object in the backup store is left alone if at least this many of its offset ranges are still in use.
 
 Consolidation normally uploads the ranges of tiny objects again, to combine them in larger objects. But when file
-descriptors are scarce, the uploader starts a new object after this many segment files. With many small logs, the new
-objects would be just as tiny, and every consolidation pass would repeat the upload.
+descriptors are scarce, the uploader puts data from only about this many segment files into one object. If the logs are
+small, an object with this many ranges would then be replaced with one that is just as tiny. Every consolidation pass
+would repeat that useless upload.
 """
 BYTES_PER_POINT: Final = OBJECT_BYTES_MAX
 BYTES_PER_NEW_BYTE: Final = 2

@@ -1,4 +1,4 @@
-"""The backup's settings, and the parts of the broker that it uses."""
+"""The backup's settings, and the broker components that the backup uses."""
 
 from __future__ import annotations
 

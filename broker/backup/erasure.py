@@ -71,8 +71,11 @@ class Erasure:
         `before` has the partitions of the latest backup point. `after` has the partitions of the new point, whose
         number is `number`.
 
-        `only` limits the work to the listed partitions. It must include every partition that has changed since the
-        latest point, and every partition whose position has changed since the previous call.
+        `positions` has the log offsets that the leaders have reported.
+
+        If `only` is given, only the listed partitions are checked. It must include every partition that differs between
+        `before` and `after`. It must also include every partition whose entry in `positions` has changed since the
+        previous call.
         """
         cleaned = {}
         for key in before if only is None else only:

@@ -55,8 +55,9 @@ class Expiry:
     def _window_start_ms(self) -> int:
         """Returns the start time of the backup's retention window. Older backup points may expire.
 
-        Shortly after startup, the wall clock is not trusted: if it were ahead, points would expire too early. So the
-        current time is capped at the time of the newest point found in the store, plus the time since startup.
+        The window ends at the current time. If the wall clock were ahead, points would expire too early. So for a while
+        after startup, the current time is capped. The cap is the timestamp of the newest point that was found in the
+        store, plus the time since startup.
         """
         context, running_s = self._context, self._clock.monotonic() - self._started_s
         now_ms = min(context.point_clock.wall_ms(), context.replicas.retention_clock.wall_ms())

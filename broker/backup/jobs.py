@@ -116,8 +116,10 @@ class FunctionJob(NamedTuple, Generic[T]):
 
 
 class BackupJob(NamedTuple, Generic[T]):
-    """A job that runs another job on a wrapper of the store, which encrypts writes and decrypts reads. This way, the
-    encryption happens in the I/O process.
+    """Wraps another job, and adds the backup's encryption to it.
+
+    If there is a `secret`, the inner job's writes to the store are encrypted, and its reads are decrypted. Jobs run in
+    the node's I/O process, so the encryption happens there too.
     """
 
     secret: BackupSecret | None
@@ -222,10 +224,10 @@ def read_state(store: ObjectStore, header: PointHeader) -> tuple[bytes, str]:
 
 
 def _state_before_damage(chain: Chain, latest: PointHeader) -> BackupState:
-    """Returns a state from which the backup can continue although its latest point is damaged.
+    """Returns the partitions and offset ranges to build the next backup point on, when the latest point is damaged.
 
-    The state is taken from an earlier full point, so the records in that earlier point need not be uploaded again. If
-    no full point is readable, the state is empty.
+    The ranges are taken from an earlier full (non-incremental) point, so that their records need not be uploaded again.
+    If no full point is readable, the result has no partitions.
     """
     numbers = range(latest.base, max(latest.oldest, latest.generation_start) - 1, -1)
     if (point := _first_full_point(chain, numbers)) is None:
@@ -251,10 +253,10 @@ def oldest_after_loss(store: ObjectStore, latest: PointHeader) -> PointHeader | 
 
 
 def compare_with_restored(store: ObjectStore, latest: PointHeader) -> tuple[PointHeader, set[Uuid]] | None:
-    """Finds the topics that have changed since the cluster was automatically restored from this backup.
+    """Finds the topics that a restored cluster has written to since its automatic restore from this backup.
 
-    Returns the restored point's header, and the ids of the topics that have received records since the restore. Returns
-    None if the last restore was not automatic, or if the restored point has expired.
+    Returns the header of the backup point that was restored, and the ids of those topics. Returns None if the last
+    restore was not automatic, or if the restored point has expired.
     """
     chain, number = Chain(store), latest.generation_start - 1
     if number < latest.oldest or not chain.point(number + 1).header.is_automatic_restore:
@@ -322,8 +324,8 @@ def _delete(store: ObjectStore, backup_id: Uuid, numbers: range, live: set[str])
 def expire_in_full_store(store: ObjectStore, backup_id: Uuid, latest: PointHeader, since_ms: int) -> int:
     """Expires old backup points when the store is full, and returns the number of deleted objects.
 
-    An expiry must be recorded in a new backup point, but the store has no room for new records. So the new point is a
-    copy of the latest point, and refers to the same data objects.
+    An expiry must be recorded in a new backup point. Normally a new point also adds the newest records, but a full
+    store has no room for them. So this function writes a copy of the latest point, which needs no new data objects.
     """
     chain, number = Chain(store), latest.number + 1
     is_only_one_needed = latest.is_complete and latest.time_ms <= since_ms and latest.oldest < latest.number

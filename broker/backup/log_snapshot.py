@@ -42,9 +42,9 @@ class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
     from before the cut because of a newer record from after the cut. The backup point would then have neither record.
     So the snapshot keeps the segments as they were at the cut.
 
-    All snapshots of a cut are taken in a single loop iteration, so `of` only copies references. A snapshot is reused
-    for later cuts while all its fields still match the log (position_table.py). `position` must therefore depend only
-    on these fields.
+    All snapshots of a cut are taken in a single loop iteration, so the constructor `of` has to be fast, and only copies
+    references. A snapshot is reused for later cuts while all its fields still match the log (position_table.py). The
+    result of the method `position` must therefore depend only on these fields.
     """
 
     replica: Replica

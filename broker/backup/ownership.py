@@ -83,8 +83,10 @@ def generation_of(image: MetadataImage, cluster_id: str) -> str:
 
 
 async def check_ownership(latest: PointHeader, context: BackupContext, brokers: Brokers) -> None:
-    """Checks that this cluster may continue the backup, and raises FencedError if not. May raise StoreError. The
-    broker's metadata must be newer than the `latest` point.
+    """Checks that this cluster may continue the backup, and raises FencedError if not. May raise StoreError.
+
+    `latest` is the newest backup point in the store. This broker's cluster metadata must have been brought up to date
+    since that point was written.
     """
     try:
         await _check_writer(latest, context, brokers)
@@ -192,7 +194,8 @@ async def _may_take_over(latest: PointHeader, context: BackupContext, brokers: B
 
 
 def adopt(state: BackupState, generation: str) -> BackupState:
-    """Returns a copy of `state`, which another cluster wrote, from which this cluster can continue the backup.
+    """Adapts a backup `state` that another cluster wrote, so that this cluster can continue the backup. Returns the
+    adapted copy.
 
     This is needed in two cases: this cluster was restored from the backup, or it takes its backup back from a restored
     cluster. `generation` is the id of the restore that created this cluster.

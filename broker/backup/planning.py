@@ -48,18 +48,22 @@ class Plan(NamedTuple):
 class Applied(NamedTuple):
     backup: PartitionBackup
     is_at_cut: bool
-    """Whether the partition is now backed up to the position that the backup point needs. If not, `backup` is an
-    intermediate state, from which the next upload continues."""
+    """Whether the partition's upload for this backup point is complete. If not, `backup` describes what is backed up so
+    far, and the next upload continues from there.
+    """
     is_log_damaged: bool = False
-    """Whether an upload of the whole log was discarded because of damaged batches. This happens if the existing backup
-    has intact copies of those batches.
+    """Whether an upload of the whole log was discarded because some of the log's batches are damaged.
+
+    Such an upload is discarded if the existing backup still has intact copies of those batches.
     """
 
 
 def plan(
     old: PartitionBackup | None, position: Position, optional: Sequence[Span] = (), *, is_log_damaged: bool = False
 ) -> Plan:
-    """Decides what to upload to bring a partition's backup from `old` to `position`.
+    """Decides what to upload so that a partition's backup catches up with its log.
+
+    `old` is the partition's current backup, if any. `position` has the log offsets that the leader has reported.
 
     `optional` holds offset ranges (spans) that the backup already has, and that should be uploaded again
     (rewriting.py). For a compacted log, an optional span whose `size` is -1 requests an upload of the whole log.

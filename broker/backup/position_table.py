@@ -1,4 +1,7 @@
-"""Tracks where the logs that a broker leads stood at the last cut. A cut is the instant that a backup point captures.
+"""Tracks the log positions that a broker reports for backup points, one for each partition that the broker leads.
+
+A *cut* is the instant that a backup point captures. A log's *position* is its offsets at a cut, such as the log start
+offset and the high watermark.
 
 At each cut, every log is compared with its previous snapshot, and only a changed log gets a new snapshot and position.
 Logs do not have to report their changes, so no change can be missed.
@@ -29,8 +32,9 @@ class PositionTable:
     def __init__(self) -> None:
         self.snapshots: dict[PartitionKey, LogSnapshot] = {}
         self.digest = b""
-        """Identifies the current set of positions, and changes whenever they do. It is empty until positions have been
-        recorded for a backup point.
+        """An id for the log offsets (positions) that this broker last reported to the backup coordinator.
+
+        The id changes whenever a report differs from the previous one. It is empty before the first report.
         """
         self._positions: dict[PartitionKey, Position] = {}
         self._outdated: dict[PartitionKey, None] = {}
@@ -58,10 +62,10 @@ class PositionTable:
                 self._outdated[key] = None
 
     def read_positions(self) -> Generator[None, None, dict[PartitionKey, Position | None]]:
-        """Returns the current position of each log that may have changed since the last report. A partition that was
-        removed maps to None.
+        """Returns the log offsets (positions) for this broker's next report to the backup coordinator.
 
-        Pass the result to `report` before taking new snapshots.
+        The result has only the logs that may have changed since the last report. A partition that was removed maps to
+        None. Pass the result to `report` before calling `take_snapshots` again.
         """
         found: dict[PartitionKey, Position | None] = {}
         for key in self._outdated | self._incomplete:
@@ -70,7 +74,8 @@ class PositionTable:
         return found
 
     def report(self, found: Mapping[PartitionKey, Position | None], cut: Uuid, known_digest: bytes) -> Reply:
-        """Stores the positions in `found`, and builds the reply to the backup coordinator.
+        """Stores the log offsets (positions) in `found`, and builds the reply that reports them to the backup
+        coordinator.
 
         `known_digest` identifies the last report that the coordinator received. If that was this table's latest report,
         the reply lists only the changes. Otherwise it lists all positions.
@@ -97,8 +102,9 @@ class PositionTable:
         return Reply(digest=self.digest, positions=list(self._positions.values()))
 
     def read_digest(self, replicas: Replicas) -> Generator[None, None, bytes]:
-        """Returns `digest`, the id of the last reported log positions, if none of them has changed since. Otherwise
-        returns empty bytes.
+        """Checks whether the logs still have the offsets that this broker last reported to the backup coordinator.
+
+        If so, returns the id of that report (`digest`). Otherwise returns empty bytes.
         """
         digest, total = self.digest, 0
         if self._outdated:

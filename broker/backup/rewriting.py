@@ -42,10 +42,12 @@ class RewritePass:
     def __init__(
         self, keys: Iterable[PartitionKey], choose: ChooseGroups, *, is_required: bool = False, is_repair: bool = False
     ) -> None:
-        """Prepares a pass over the partitions in `keys`. `choose` selects the offset ranges to upload again.
+        """Prepares a pass over the partitions in `keys`, to re-upload the backed-up offset ranges that `choose`
+        selects.
 
-        If compaction has changed a selected range, the whole log has to be uploaded instead. The pass normally does
-        that only for small logs. With `is_required`, it does so for logs of any size.
+        A range that compaction has changed can be replaced only by uploading its whole log. By default, the pass does
+        that for small logs, and leaves the range as it is in large logs. With `is_required`, the pass uploads logs of
+        any size.
         """
         self._keys = list(keys)
         self._choose = choose
@@ -57,8 +59,9 @@ class RewritePass:
         """
 
     def plan(self, logs: Logs, budget: int, chosen: dict[PartitionKey, list[Span]]) -> Generator[None, None, None]:
-        """Adds the next offset ranges (spans) that this pass re-uploads to `chosen`, about `budget` bytes in total.
-        Yields to allow time slicing.
+        """Picks the next offset ranges (spans) to re-upload, and adds them to `chosen`.
+
+        The picked ranges have about `budget` bytes in total. This generator yields to allow time slicing.
         """
         index, offset = self._planned = self._done
         while index < len(self._keys) and (key := self._keys[index]) not in chosen:

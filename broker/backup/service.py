@@ -100,9 +100,10 @@ class BackupService:
         value is kept when another broker becomes the backup coordinator.
         """
         self._deletions: dict[Uuid, float] = {}
-        """The remote segments that are waiting for deletion. Each value is the time when `may_delete` first found that
-        no backup point should need the segment. The segment is deleted only once the backup has all records that were
-        committed by that time.
+        """The remote segments whose deletion is waiting for the backup to catch up, as a map from segment id to a time.
+
+        At that time, `may_delete` first found that no backup point should need the segment. The segment may be deleted
+        once the backup has all records that were committed by then.
         """
 
     @property
@@ -177,8 +178,9 @@ class BackupService:
         return check.damaged_segments if (check := self.status.check).damage else ()
 
     def point_time_ms(self) -> int:
-        """Returns the timestamp that a backup point would get now: the later of this broker's and the coordinator's
-        time.
+        """Returns the timestamp that a backup point would get if it were written now.
+
+        The clocks of this broker and the backup coordinator may disagree. The result is the later of the two times.
         """
         status = self.status
         return max(self._context.point_clock.wall_ms(), status.point_ms, status.current_ms + status.age_ms)
@@ -295,12 +297,12 @@ class BackupService:
         self._proven = _later(self._proven, now.earlier(status.proven_ms, status.proven_age_ms))
 
     async def _is_fence_lifted(self) -> bool:
-        """Whether the backup may resume, after it was stopped because another cluster seemed to own the store.
+        """Whether this cluster may resume its backup, which it stopped because another cluster seemed to own the store.
 
-        It may resume in three cases:
+        The backup may resume in three cases:
 
         - The operator has ordered this cluster to take the backup over.
-        - The URL led to another cluster's store for a while, and now leads to this cluster's store again.
+        - The backup URL led to another cluster's store for a while, and now leads to this cluster's store again.
         - No broker had the metadata record that proves ownership, and now one has. While the record is still missing,
           this method raises FencedError.
         """

@@ -29,9 +29,7 @@ from storage.files import File
 from storage.remote.errors import StoreError, StoreFullError
 
 FILES_MAX: Final = 2000
-"""The number of segment files that one object in the backup store is filled from, before the uploader starts a new
-object.
-"""
+"""Once an object for the backup store has data from this many segment files, the uploader starts a new object."""
 SCARCE_FILES_MAX: Final = 32
 RANGES_AT_ONCE: Final = 64
 """The maximum number of offset ranges that the uploader's thread locates in the segment files in one call. The calls

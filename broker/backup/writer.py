@@ -79,23 +79,27 @@ class PointWriter:
         """The backup id that the last `sync` found in the store, even if that backup belongs to another cluster."""
         self.oldest_ms = -1
         self.is_owner = False
-        """Whether a `sync` has confirmed that this cluster owns the backup. The flag stays True if another cluster
-        takes the backup over later.
+        """Whether the method `sync` has ever confirmed that this cluster owns the backup. The flag stays True if
+        another cluster takes the backup over later.
         """
         self._in_sync_s = -math.inf
         """When `latest` was last known to be the store's latest point."""
         self._digest = MetadataDigest(self._executor)
         self._replaced: PointHeader | None = None
-        """The header of the last backup point that a restored cluster wrote, or None.
+        """The header of the previous owner's last backup point, or None if this writer has not taken a backup over.
 
-        A cluster that is restored from this backup takes the backup over. This cluster can later take it back, and must
-        then recognize that point as the store's latest.
+        A takeover happens when this cluster was restored from the backup, or takes its backup back from a restored
+        cluster. The header in `latest` is then modified in memory, and no longer matches the store. So `sync` compares
+        the store with this original header, until this cluster has written a point of its own.
         """
         self._is_prepared = False
         self.on_loss: Callable[[str], None] = lambda problem: None
         self._jumps: int | None = None
-        """How many times the wall clock had jumped when this writer wrote `latest`. It is None if another writer wrote
-        that point."""
+        """The count of wall clock jumps at the time when this writer wrote the latest backup point.
+
+        If the count is different at the next point, the clock has jumped in between. None if the latest point was
+        loaded from the store.
+        """
         self._highest_epoch = TopicsImage(), 0
 
     @property
@@ -133,8 +137,8 @@ class PointWriter:
         self._in_sync_s = -math.inf
 
     async def sync(self, *, refresh_metadata: bool = True) -> None:
-        """Loads the store's latest point into `latest`, and checks that this cluster owns the backup. Raises
-        BackupError or StoreError.
+        """Loads the store's latest backup point into `self.latest`, and checks that this cluster owns the backup.
+        Raises BackupError or StoreError.
         """
         begun_s = self._clock.monotonic()
         self.doubt()
@@ -240,8 +244,9 @@ class PointWriter:
     ) -> PointHeader:
         """Appends a backup point. Raises RetryError if another writer has already written a point with the same number.
 
-        All ranges in `partitions` must come from `latest` or `draft`. If `only` is given, all other partitions must be
-        unchanged since `latest`.
+        Every offset range in `partitions` must already be in the store: either as part of the latest point, or uploaded
+        for the new point (`self.draft`). If `only` is given, it must list every partition that has changed since the
+        latest point.
         """
         assert self.is_owner and self._is_prepared, "a point is written only after the check of the ownership"
         assert not (is_clean_stop and stale), "a clean stop lacks nothing"

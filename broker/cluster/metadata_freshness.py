@@ -31,13 +31,15 @@ PAUSE_S: Final = 0.02
 
 
 class MetadataFreshnessCheck:
-    """Checks that this node's metadata is up to date. This class is a metadata publisher, and must be installed after
-    all publishers that act on the metadata.
+    """Checks that this node's metadata is up to date. This class is a metadata publisher: it is called with each new
+    metadata image. Install it after all publishers that act on the metadata.
     """
 
     def __init__(self, new_block: Callable[[], Awaitable[range]], clock: Clock) -> None:
-        """Creates the check. `new_block` requests a block of producer ids from the controller, and may raise
-        ApiError.
+        """Creates the check. `new_block` requests a block of producer ids from the controller, and may raise ApiError.
+
+        The ids are never used. The request only makes the controller commit a new metadata record, and the check waits
+        until that record arrives on this node.
         """
         self._new_block = new_block
         self._clock = clock

@@ -37,7 +37,8 @@ UNROUTED_INTERVAL_S: Final = 30.0
 """The time between connection attempts (probes) to another broker's client listener, if no attempt has ever
 succeeded."""
 RECENT_FAILURE_S: Final = 15.0
-"""How long after a failed probe this broker's health report still says that the listener has failed recently.
+"""After a connection attempt (probe) to another broker's listener fails, this broker's health reports mark the listener
+as recently failed for this long.
 
 Brokers notice the repair of a listener at different times. This period is long enough for all of them to probe the
 listener again and report the result.

@@ -295,9 +295,11 @@ class BrokerLifecycle:
     def _on_registration_lost(self) -> None:
         """Handles STALE_BROKER_EPOCH, which means that this broker was unregistered or replaced by another process.
 
-        A broker in controlled shutdown then stops, because it has nothing left to hand over. A starting broker
-        registers again. Its first registration may have gone to a second quorum, which a voter with an empty disk can
-        form by mistake (raft/second_quorum.py).
+        The reaction depends on the broker's state:
+
+        - A broker in controlled shutdown stops, because it has no leaderships left to hand over.
+        - A starting broker registers again, because its first registration may have gone to the wrong controller
+          quorum. A voter with an empty disk can form a second quorum by mistake (raft/second_quorum.py).
         """
         if self._state is BrokerState.STARTING:
             self._is_registered = False

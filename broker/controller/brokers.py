@@ -242,8 +242,9 @@ def _previous_incarnation_records(
 def _is_of_restore(registration: BrokerRegistration) -> bool:
     """Whether this registration was written by `barnabas restore` rather than by a running broker.
 
-    The next broker that registers with this id should have the restored data, but may not. The operator may have
-    formatted an empty voter with the same directory id. Only a clean shutdown file proves that the broker has the data.
+    If so, a matching directory id does not prove that the next broker to register has the restored data. The operator
+    may have formatted an empty disk for a voter, with the same directory id. So the controller trusts that broker's
+    logs only if the broker also has a clean shutdown file.
     """
     return not registration.listeners
 

@@ -31,8 +31,9 @@ class Restart(NamedTuple):
     had_log_recovery: bool
     """Whether the broker's previous process ran a release that reports the state of its logs after a crash.
 
-    This is False if that process ran Apache Kafka or an older Barnabas release. Neither leaves proof that a log is
-    intact, so Kafka's election rules apply to the broker's logs.
+    This is False if that process ran Apache Kafka or an older Barnabas release. After a crash of such a process,
+    nothing proves that a log is intact. The controller then elects leaders by Kafka's rules, instead of comparing the
+    replicas' logs.
     """
 
     def has_kept(self, topic_id: Uuid, partition: int) -> bool:
@@ -60,11 +61,13 @@ def update_candidates(
     restart: Restart | None,
     partition: tuple[Uuid, int],
 ) -> list[Candidate]:
-    """Returns a partition's new list of candidates. If the partition has no eligible leader, the controller compares
-    the candidates' logs and elects the longest.
+    """Returns a partition's new list of candidates for leader.
 
-    The list has the `known` candidates, plus the replicas that are now `leaving` the ISR and ELR. If a broker has
-    restarted, `cluster` must already have its new registration.
+    Candidates matter when no replica is in the ISR or among the eligible leader replicas (ELR). The controller then
+    elects the candidate with the longest log.
+
+    The new list has the existing candidates (`known`), plus the replicas that are just being dropped from the ISR and
+    ELR (`leaving`). If a broker has restarted, `cluster` must already have its new registration.
     """
     epochs = {each.broker_id: each.intact_epoch for each in known}
     for each in leaving:

@@ -156,8 +156,10 @@ class ImpairedBrokers:
                 del self.demoted[node]
 
     def _hand_over(self, impairment: Impairment, reports: Reports, *, is_local: bool) -> Steps[None]:
-        """Moves the leaderships of an impaired broker to other replicas. If the broker is on this controller's machine
-        (`is_local`), the controller may instead give up the leadership of the quorum.
+        """Moves partition leaderships away from an impaired broker (one with a hung disk or a blocked port).
+
+        `is_local` says that the broker shares a machine with this controller. The controller may then resign instead,
+        so that another controller becomes active.
         """
         if impairment != self._impairments.get(impairment.node):
             return

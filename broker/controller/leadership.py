@@ -153,9 +153,10 @@ def reported_log_records(view: ControllerView, reports: LogReports) -> Steps[lis
 def full_disk_records(view: ControllerView, broker_id: int) -> Steps[list[VersionedRecord]]:
     """Returns records that move the leaderships on the broker's full disks to in-sync replicas with free space.
 
-    If enough replicas remain, the broker is also removed from the ISR. Otherwise the new leader would wait for this
-    broker to replicate each write, perhaps for long. For example, the broker's metadata log may be on the full disk
-    too. The broker then cannot learn who the new leader is, and never fetches from it.
+    The broker is also removed from the ISR, provided that enough replicas remain. If the broker stays in the ISR, the
+    new leader has to wait for the broker to replicate each write, and that can take long. For example, the broker's
+    metadata log may be on the full disk too. The broker then cannot learn who the new leader is, and never fetches from
+    it.
     """
 
     def is_concerned(partition: PartitionRegistration) -> bool:

@@ -61,11 +61,12 @@ class ElectionState(NamedTuple):
     fallback: int | None
     """The broker id of the partition's last leader, or None.
 
-    An election of the longest log waits for the replicas to report where their logs end. If some do not report in time,
-    an unclean election may go ahead without them, provided that the last leader has reported.
+    To elect the replica with the longest log, the controller waits for the replicas to report where their logs end. If
+    some do not report in time, an unclean election may go ahead without them, provided that the last leader has
+    reported.
 
-    The value is None if an eligible leader replica stopped before the leader did. That replica may still have records
-    that the leader lost in its crash, so the leader's report is not enough.
+    The last leader's report is not enough if a replica in the ELR (eligible leader replicas) stopped before the leader
+    did. That replica may still have records that the leader lost in its crash. The value is None in that case.
     """
     waited_s: float
 

@@ -475,7 +475,11 @@ def completed_reassignment(
 
 
 class Reassignment(NamedTuple):
-    """The replicas at the beginning of a reassignment: the target replicas, followed by those to be removed."""
+    """A partition's replica lists while a reassignment is running.
+
+    `replicas` has the target replicas, followed by those to be removed. For example, a move from [1, 2] to [2, 3] has
+    `replicas` (2, 3, 1), `removing` (1,) and `adding` (3,).
+    """
 
     replicas: tuple[int, ...]
     removing: tuple[int, ...]

@@ -37,7 +37,10 @@ class StreamsFacts(msgspec.Struct, kw_only=True):
 
 
 def collect_facts(group: Group, topology: Topology, status: str | None) -> StreamsFacts:
-    """Gathers the facts about a streams group. `status` is the detail that a Barnabas coordinator sends to members."""
+    """Gathers the facts about a streams group.
+
+    `status` is the coordinator's own explanation of why the group is not ready, or None if that is unavailable.
+    """
     workers = [(each.name, each.worker) for each in group.members if each.worker is not None]
     holders = {task: name for name, worker in workers for task in worker.tasks.active}
     return StreamsFacts(

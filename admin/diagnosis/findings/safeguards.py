@@ -42,7 +42,7 @@ class Case(NamedTuple):
 def _unset_setting(case: Case) -> str:
     """Returns the remedy for an unusable setting.
 
-    `case.subject` is `cluster KEY`, `broker ID KEY` or `topic NAME KEY`.
+    `case.subject` names the setting, in one of these forms: `cluster KEY`, `broker ID KEY` or `topic NAME KEY`.
     """
     kind, *names = case.subject.split(" ")
     if kind == "topic" and names[-1] == "log.cleanup.policy":
@@ -111,7 +111,7 @@ def _return_backup_store(case: Case) -> str:
 def _return_tiered_store(case: Case) -> str:
     """Returns the remedy for a broker that finds a different object store for tiered storage than it used before.
 
-    `case.subject` is `store ID`.
+    `case.subject` is the word `store`, followed by the new store's id.
     """
     setting = f"barnabas.tiered.accept.store={case.subject.removeprefix('store ')}"
     return join_steps(

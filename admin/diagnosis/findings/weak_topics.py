@@ -3,8 +3,9 @@
 A topic is not reported if the operator has accepted its lower durability. Each topic has its own finding. That way,
 `doctor --watch` sends an alert for a newly affected topic even while other topics are already reported.
 
-If the nodes have different defaults, topics are compared with the least durable default. For example, a node that has
-just joined already defaults to three replicas. But topics are not expected to have three until `cluster grow` has run.
+If the nodes have different defaults, topics are compared with the least durable default. For example, while a cluster
+is being expanded, a new node may default to three replicas and the original node to fewer. Topics are not expected to
+have three replicas until `cluster grow` has run.
 """
 
 from __future__ import annotations

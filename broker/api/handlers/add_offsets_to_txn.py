@@ -19,8 +19,9 @@ from protocol.messages.add_offsets_to_txn import AddOffsetsToTxnRequest, AddOffs
 
 FENCED_VERSION: Final = 2
 CLIENT_VERSION: Final = 0
-"""The client transaction version passed to the coordinator. Producers that use transaction version 2 do not send
-AddOffsetsToTxn.
+"""The producer's transaction protocol version (KIP-890), as this handler passes it to the transaction coordinator.
+
+A constant is enough, because producers that use version 2 never send AddOffsetsToTxn.
 """
 
 

@@ -1,8 +1,9 @@
 """The broker's validation of configuration changes, before the controller stores them.
 
 A change for one broker must be sent to that broker, because no other node can validate the resulting settings. So this
-module checks the broker id. It also checks that this node could run with the changed broker settings or cluster
-default. Each resource is checked separately, and results are in request order. Counterpart: ConfigAdminManager.
+module rejects a change that names another broker's id. It also checks that this node could run with the new settings,
+whether they are for this broker or are cluster-wide defaults. Each resource is checked separately, and results are in
+request order. Counterpart: ConfigAdminManager.
 """
 
 from __future__ import annotations

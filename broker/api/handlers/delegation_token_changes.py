@@ -1,8 +1,8 @@
 """CreateDelegationToken (API key 38), versions 1-3, RenewDelegationToken (39) and ExpireDelegationToken (40), versions
 1-2: handled by the controller.
 
-Counterpart: KafkaApis.handleCreateTokenRequest, handleRenewTokenRequest and handleExpireTokenRequest, and those of
-ControllerApis.
+Counterpart: KafkaApis.handleCreateTokenRequest, handleRenewTokenRequest and handleExpireTokenRequest, and the matching
+handlers in ControllerApis.
 """
 
 from __future__ import annotations

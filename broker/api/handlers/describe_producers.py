@@ -1,7 +1,8 @@
 """DescribeProducers (API key 61), version 0: the producers and open transactions of local partitions (KIP-664).
 
-A follower can add a tagged field to the request, to ask which sequence numbers it can trust. The leader then also lists
-the producers whose last batch may have been removed by compaction (protocol/extensions/certain_sequences.py).
+The response has each producer's last sequence number. That number can be too low if compaction has removed the
+producer's real last batch. A follower can add a tagged field to the request, and the leader then also lists the
+producers for which this may have happened (protocol/extensions/certain_sequences.py).
 
 Counterpart: KafkaApis.handleDescribeProducersRequest, UnifiedLog.activeProducers.
 """

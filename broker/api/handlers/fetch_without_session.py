@@ -50,8 +50,10 @@ class _ReadResult(msgspec.Struct, gc=False):
     """The results for all partitions, in the order of the request."""
     active: list[Asked]
     found: dict[Replica, Fetched]
-    """The read result of each partition in `active`, in the same order. A partition that is in the cache of idle
-    partitions is in neither field."""
+    """The read result of each partition in `active`, in the same order.
+
+    Both `active` and `found` leave out the idle partitions (those without new records) whose responses are cached.
+    """
     size: int
 
 

@@ -38,7 +38,8 @@ class Leaders:
         return registration.leader, registration.leader_epoch
 
     def endpoints(self) -> Iterator[tuple[int, Endpoint, str | None]]:
-        """Yields (broker id, endpoint, rack) for each leader that was looked up with the method `of`.
+        """Yields (broker id, endpoint, rack) for each partition leader that earlier calls of `Leaders.of` have
+        returned.
 
         The endpoint is the one for the client's listener.
         """

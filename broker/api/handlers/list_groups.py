@@ -1,9 +1,14 @@
 """ListGroups (API key 16), versions 0-5: the groups that this broker coordinates (KIP-518, KIP-848).
 
-Without Describe on the cluster, a client sees only the groups that it may describe. With private tagged fields, a
-client can also ask for the age of each group's oldest unread record. It can also ask which groups have let records wait
-too long. Such a request needs the same ACLs as OffsetFetch. Brokers use another tagged field to pass data to each
-other's lag monitoring (`broker/lag/`).
+Without Describe on the cluster, a client sees only the groups that it may describe.
+
+Barnabas adds three private tagged fields to the request:
+
+- One asks for the age of each group's oldest unread record.
+- One asks which groups have left records unread for too long.
+- One carries data between brokers, for their lag monitoring (`broker/lag/`).
+
+The first two need the same ACLs as OffsetFetch.
 """
 
 from __future__ import annotations

@@ -77,7 +77,9 @@ class PartitionAppend:
         self.batch: ValidatedAppend | None = None
         """The validated records; None before validation and after a rejection."""
         self.leader_epoch = NO_EPOCH
-        """The leader epoch in which the batch was appended. It is set only if the response has to wait."""
+        """The leader epoch in which the batch was appended. It is needed only if the Produce response has to wait, for
+        example for replication, and may be unset otherwise.
+        """
         self.guard: VerificationGuard | None = None
         """A token that is passed to the log with the append. It proves that the transaction coordinator has confirmed
         that this partition is part of the transaction.

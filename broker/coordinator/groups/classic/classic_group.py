@@ -106,16 +106,20 @@ class ClassicGroup:
     Partitions that were added since then may need a rebalance (growth_rebalances.py).
     """
     may_lack_leader: bool = False
-    """Whether the group's leader may not know that it is the leader. Only a member that knows this watches for new
-    partitions, so new partitions may go unnoticed.
+    """Whether the group's leader may be unaware that it is the leader.
+
+    For example, when a static leader with an old client rejoins, the response does not name it as the leader. A client
+    watches for new partitions only if it knows that it leads, so new partitions may then go unnoticed.
 
     This flag is not stored in the log. After the shard is loaded, the leader is assumed to know its role.
     """
     has_new_member: bool = False
     """Whether a member has joined since the initial rebalance was last delayed."""
     awaits_resets: bool = False
-    """Whether the join phase continues for a while after all members have joined. This gives the members time to finish
-    resetting their offsets (`auto.offset.reset`).
+    """Whether the current rebalance waits a little longer after all members have joined.
+
+    This is set for a rebalance that makes the members reload their committed offsets, for example after a log has lost
+    records. The wait lets the members finish any offset reset (`auto.offset.reset`) that is under way.
     """
     outdated_reason: str | None = None
     """Why the group needs a new assignment after a static member has rejoined, or None if it needs none.
