@@ -36,12 +36,11 @@ def advising_for(
     *,
     is_default_node: bool = False,
 ) -> Iterator[None]:
-    """Sets the connection options, such as the bootstrap servers, that suggested commands include.
+    """Sets the connection options, such as the bootstrap servers, that suggested commands include. The options apply
+    until the `with` block ends.
 
-    The options apply until the `with` block ends.
-
-    A suggested command needs no --command-config if it would find the file by itself. That is true for a profile, and
-    for the generated admin.properties. To leave the option out, pass a description of the file as `saved_as`.
+    `saved_as` describes the `command_config` file if commands find that file by themselves, as they do for a profile or
+    the generated admin.properties. Suggested commands then leave out --command-config.
     """
     _given.append(_ConnectionOptions(bootstrap, command_config, profile, saved_as, is_default_node))
     try:
@@ -73,7 +72,9 @@ def saved_connection() -> str | None:
 
 
 def start_advice() -> str | None:
-    """Returns advice on starting a node if the command connects to the default local node, and otherwise None."""
+    """Returns the hint to start a node with `barnabas serve`. Returns None unless the running command connects to the
+    default local node.
+    """
     return "start a node with `barnabas serve` in another terminal" if _given[-1].is_default_node else None
 
 

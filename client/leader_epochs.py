@@ -25,7 +25,9 @@ class LeaderEpochs:
         self._positions: dict[TopicPartition, int] = {}
         """The leader epoch of the last record before each partition's position."""
         self._validated: dict[TopicPartition, int] = {}
-        """For each partition, the current leader epoch when the read position was last checked for truncation."""
+        """For each partition, the epoch of the leader that last checked the read position for truncation, or that
+        served the last record.
+        """
 
     def of_leader(self, partition: TopicPartition) -> int:
         known = self._leaders.get(partition)

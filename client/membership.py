@@ -22,10 +22,11 @@ from protocol.messages.sync_group import SyncGroupRequest, SyncGroupResponse
 R = TypeVar("R", JoinGroupResponse, SyncGroupResponse, HeartbeatResponse)
 
 LOOKUPS_BEFORE_TOPIC: Final = 8
-"""How many coordinator lookups may fail before `Membership.others` checks whether `__consumer_offsets` exists.
+"""On a secured cluster, how many coordinator lookups must fail before `Membership.others` checks whether
+`__consumer_offsets` exists.
 
-A cluster with too few brokers cannot create that topic, so the lookups would fail forever. On a secured cluster, the
-check is put off this long because an authorizer may log it as a denial.
+A cluster with too few brokers cannot create that topic, so without the check the lookups would fail forever. The check
+is not made at once, because the authorizer may deny it and log the denial.
 """
 
 
@@ -85,11 +86,11 @@ class Membership:
     def join(self, protocols: Mapping[str, bytes] | None = None) -> dict[str, bytes]:
         """Sends JoinGroup.
 
-        If this member has to compute the assignment as the group's leader, returns each member's metadata by member id.
-        Otherwise returns an empty dict.
+        If this member is the group's leader and must compute the assignment, the result has each member's metadata, by
+        member id. Otherwise the result is empty.
 
-        `protocols` has the protocols that this member offers, as a map from protocol name to metadata. By default, the
-        protocol from the join options is offered.
+        `protocols` has the protocols that this member offers, as {protocol name: metadata}. The default is the one
+        protocol in `JoinOptions`.
         """
         options = self._options
         make = JoinGroupRequest.JoinGroupRequestProtocol

@@ -103,10 +103,11 @@ class PartialReader:
         return {each.group: each for of_broker in found for each in of_broker}
 
     def _repeat(self, attempt: Callable[[], list[str]]) -> list[str]:
-        """Calls `attempt` repeatedly until it has read everything, and returns the names of the items still missing.
+        """Calls `attempt` until it has read everything or the time is up. Returns the names of the items still missing.
 
         `attempt` returns the names of the items that it could not read. The retries stop after ELECTION_S, which is
-        enough for a leader election. Once the reader has waited that long, its later calls make only one attempt.
+        enough for a leader election. A reader waits that long only once: afterwards, this method makes a single
+        attempt.
         """
         until_s = time.monotonic() + ELECTION_S
         while (missing := attempt()) and not self._has_waited:

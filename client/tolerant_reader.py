@@ -49,7 +49,9 @@ def read_report(data: Any, kind: type[T]) -> Report[T]:
 
 
 def _find_unknown_fields(data: Any, value: object, path: str) -> Iterator[tuple[str, Any]]:
-    """Yields the path and value of each field in the received `data` that its decoded `value` lacks."""
+    """Yields (path, content) for each field that was lost when the received `data` was decoded into `value`. These are
+    the fields that this release does not know.
+    """
     if isinstance(value, msgspec.Struct) and isinstance(data, dict):
         for name, each in data.items():
             if name in value.__struct_fields__:

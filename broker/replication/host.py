@@ -1,4 +1,6 @@
-"""The interfaces through which a replica uses its ReplicaManager, the fetchers and fetch sessions."""
+"""The interfaces through which a `Replica` uses the rest of the broker, such as the `ReplicaManager`, the replica
+fetchers and the fetch sessions.
+"""
 
 from __future__ import annotations
 
@@ -64,7 +66,9 @@ class IdleReader(Protocol):
     """
 
     def wake(self, has_records: bool = False) -> None:
-        """Includes the replica in the session's next fetch. If a fetch is waiting now, it includes the replica too."""
+        """Makes the fetch session read this idle replica again, from its next fetch on. A fetch that is already waiting
+        for data then waits on this replica too.
+        """
 
     def wake_if_outdated(self) -> None: ...
 

@@ -44,7 +44,8 @@ A leader still answers such a fetch with one batch and the partition's offsets. 
 the follower from the ISR at once, so that producers need not wait for it.
 """
 JOIN_WAIT_S: Final = 0.25
-"""How long the high watermark waits for a follower outside the ISR, counted from when the follower was last caught up.
+"""The shortest time that the high watermark normally waits for a follower that is about to join the ISR. The time
+counts from when the follower was last caught up.
 """
 JOIN_WAIT_ROUNDS: Final = 3
 """How long the high watermark waits for a follower that is about to join the ISR. The unit is the interval between the
@@ -65,10 +66,10 @@ class FollowerState:
     last_fetch_s: float = NEVER_S
     last_caught_up_s: float = NEVER_S
     round_s: float = 0.0
-    """The time between the follower's last two fetches if it is keeping pace, and otherwise 0.
+    """The time between the follower's last two fetches, or 0 unless the follower is keeping pace.
 
-    A follower that keeps pace is behind the leader's log end. But it has copied everything that the leader had at the
-    follower's previous fetch.
+    Keeping pace means that the follower is behind the leader's log end, but only by the records that were appended
+    since its previous fetch.
     """
     previous_round_s: float = 0.0
     broker_epoch: int | None = None
@@ -124,10 +125,10 @@ class FollowerState:
         self.round_s = 0.0
 
     def join_deadline_s(self, wait_max_s: float) -> float:
-        """Returns the time until which the high watermark waits for this follower while it is outside the ISR.
+        """Returns the time until which the high watermark waits for this follower, which is about to join the ISR.
 
-        The wait depends on how often the follower fetches. Of its last two fetch intervals, the shorter one is used. A
-        single long interval is more likely an outage than the follower's normal pace.
+        The wait is a multiple of the time between the follower's fetches, and at most `wait_max_s`. The shorter of the
+        last two intervals is used, because a single long interval is more likely an outage than the normal pace.
         """
         wait_s = max(JOIN_WAIT_S, JOIN_WAIT_ROUNDS * min(self.round_s, self.previous_round_s))
         return self.last_caught_up_s + min(wait_s, wait_max_s)

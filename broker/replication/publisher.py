@@ -78,7 +78,7 @@ publisher checks whether to yield to the event loop.
 CREATED_AT_ONCE: Final = 50
 """How many logs one executor call creates."""
 CREATE_THREADS: Final = 1
-"""The number of threads that create logs in one directory. The file system merges concurrent syncs."""
+"""The number of threads that create logs in one log directory."""
 CREATE_RETRY_S: Final = 1.0
 """The delay before the next attempt to create logs that could not be created because the disk was full."""
 DELETE_TOPIC: Final = "delete the topic"
@@ -154,8 +154,8 @@ class ReplicaPublisher:
         """Whether a change of the node's configuration affects topics and has not been applied to the replicas yet."""
 
     def reconfigure(self, layers: ConfigLayers) -> None:
-        """Applies the node's changed configuration. If that changes any topic settings, the replicas get them later in
-        the same metadata update.
+        """Takes the node's changed configuration. If it changes the settings of any topic, the replicas are updated
+        later, when this publisher gets the same metadata change.
         """
         self._layers = layers
         self._directories.are_strays_logs = layers.effective.barnabas_compatible_release is not None

@@ -49,10 +49,11 @@ class _Removal(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The partition's leader epoch when the tombstones were removed. After an unclean election, a later epoch may have
     new records at the same offsets, and the removal does not apply to those."""
     is_copied: bool
-    """Whether this log is an unfinished copy that began from scratch after the leader had removed the tombstones.
+    """Whether a follower is still copying this log from scratch, and began after the leader had removed the tombstones.
 
-    Normally, a follower must start over if its log ends below `end_offset`. It may have keys whose tombstones it will
-    never get. A copy that began after the removal never got those keys, so it may continue.
+    Normally, a follower whose log ends below `end_offset` must start over. Its log may hold records that were deleted
+    by tombstones which the follower will never get. A copy that began after the removal never got those records, so it
+    may continue.
     """
 
 
@@ -105,11 +106,11 @@ class RemovedTombstones:
         self._removals[_key(replica)] = _Removal(end_offset, replica.state.leader_epoch, is_copied=True)
 
     def finish_copies(self, replicas: Mapping[_Key, Replica]) -> None:
-        """Clears the `is_copied` flag of each log that has been copied from scratch and is now synced up to its stored
-        `end_offset`.
+        """Clears the `is_copied` flag of each log whose copy from scratch is complete.
 
-        The flag lets a follower append although its log ends below that offset. A complete log no longer needs this
-        exception. If it ever ends below that offset again, it has lost records, and must be copied again.
+        The leader has removed tombstones up to some offset. While a follower copies the log from scratch, the flag lets
+        it append below that offset. The copy is complete once the log is synced up to that offset. If the log later
+        ends below the offset again, it has lost records, and must be copied again.
         """
         for key, each in self._removals.items():
             if each.is_copied and key in replicas and replicas[key].log.recovery_point >= each.end_offset:
@@ -121,11 +122,12 @@ class RemovedTombstones:
         self._removals = {key: each for key, each in self._removals.items() if key[0] in topics}
 
     def admit_records(self, replica: Replica, leaders_end_offset: int) -> bool:
-        """Returns whether a follower may append fetched records, although its log ends below `leaders_end_offset`. That
-        is the offset up to which the leader has removed tombstones.
+        """Returns whether a follower that is behind the leader's removal of tombstones may append fetched records.
 
-        The result is True if the follower began to copy the log from scratch after that removal. Otherwise the follower
-        may have missed tombstones, so it is added to `outdated`.
+        The leader has removed tombstones up to `leaders_end_offset`, and the follower's log ends below that offset. The
+        result is True if the follower's log is empty, or if the follower began to copy it from scratch after the
+        removal. Otherwise the follower may have missed tombstones. It is then added to `outdated`, and must copy the
+        log again.
         """
         if replica.log.is_empty:
             self.record_copy(replica, leaders_end_offset)
@@ -151,9 +153,11 @@ class RemovedTombstones:
         self._stored = dict(self._removals)
 
     async def store_changes(self) -> None:
-        """Writes the changed offsets of removed tombstones to disk. Call this periodically.
+        """Saves to disk up to which offset each log's tombstones were removed, if that has changed. Call this
+        periodically.
 
-        A failed write is ignored. The next call repeats it, and the partition logs report disk failures themselves.
+        A failed write is ignored, because the next call tries again. A disk failure is reported by the partitions'
+        logs.
         """
         with suppress(StorageError):
             await self._store()

@@ -78,11 +78,11 @@ def effective_overrides(topic: str, overrides: Mapping[str, str]) -> Mapping[str
 
 
 def always_synced_topics(config: NodeConfig, image: MetadataImage) -> set[str]:
-    """Returns the topics that have flush.messages=1 regardless of their settings.
+    """Returns the topics that have flush.messages=1 regardless of their settings:
 
-    One is the schema registry's topic, where a lost record would let a schema id be assigned twice. The other is the
-    transaction log, but only if `barnabas.transaction.sync.enable` is set and one of that topic's partitions has a
-    single replica.
+    - The schema registry's topic, because a lost record would let a schema id be assigned twice.
+    - `__transaction_state`, if `barnabas.transaction.sync.enable` is set and one of its partitions has a single
+      replica.
     """
     topics = {SCHEMAS_TOPIC}
     log = image.topics.by_name.get(TRANSACTION_STATE_TOPIC)

@@ -164,8 +164,8 @@ class AclStore:
         return copied
 
     def settle(self) -> None:
-        """Lets this copy-on-write copy change its dictionaries in place from now on. Call this method once the original
-        store is no longer used.
+        """Ends copy-on-write for a store that `copy` has returned: from now on, it changes its dictionaries in place.
+        Call this once the original store is no longer used.
         """
         self._own = None
 

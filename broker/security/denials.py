@@ -50,10 +50,11 @@ _RESERVED: Final = {
     (ResourceType.GROUP, REGISTRY_GROUP_ID),
     *((ResourceType.TOPIC, each) for each in (*INTERNAL_TOPICS, REPLAYS_TOPIC)),
 }
-"""The cluster's internal topics and the schema registry's group. A client that is denied access to one of them is not
-reported as a problem. Such a report would advise the operator to grant the access.
+"""The cluster's internal topics and the schema registry's group.
 
-If the schema registry itself is denied access, the registry reports that.
+If a client is denied access to one of them, the denial is not reported as a problem. The report would advise the
+operator to grant the access, which ordinary clients should not have. If the schema registry itself is denied access,
+the registry reports that.
 """
 
 

@@ -1,7 +1,7 @@
 """The TLS and SASL requirements of one listener.
 
-New properties are applied when keys or certificates change; open connections are not affected. Counterpart: the
-ChannelBuilders, DefaultKafkaPrincipalBuilder.
+When the listener's keys or certificates change, new connections use the new ones, and open connections are not
+affected. Counterpart: the ChannelBuilders, DefaultKafkaPrincipalBuilder.
 """
 
 from __future__ import annotations

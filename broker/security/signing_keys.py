@@ -127,11 +127,11 @@ class SigningKeys:
         return self._keys is not None
 
     def outdated(self) -> asyncio.Future[None] | None:
-        """Starts to reload the issuer's keys if they are stale, and if logins must wait for fresh keys
-        (`RefreshPolicy.is_awaited`).
+        """Returns a future for reloading the token issuer's stale keys. The caller must await it before checking a
+        token.
 
-        Returns a future for the reload, which the caller must await before it checks a token. Returns None if a token
-        can be checked now.
+        Returns None if a token can be checked now: either the keys are not stale, or logins may use stale keys
+        (`RefreshPolicy.is_awaited` is False).
         """
         is_old = self._refreshing.is_awaited and self.is_known and self._monotonic() >= self._next_s
         return self._refresh() if is_old else None

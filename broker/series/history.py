@@ -21,13 +21,12 @@ from protocol.extensions.series_call import GROUPS_MAX, POINTS_KEPT, TOPICS_MAX
 
 STARTS_MAX: Final = 200
 NAMES_PER_ROW: Final = 2
-"""Limits how many topic or group names are kept. The limit is this factor times the number of topics or groups that one
-sample can hold.
+"""Limits how many names the history keeps. For example, if one sample holds at most 100 topics, a factor of 2 keeps 200
+topic names. The same goes for groups.
 
-Only the most active topics and groups are recorded individually, and that set changes over time. Old samples still
-refer to the earlier ones, so more names are needed than one sample has. Beyond this limit, the least recently used
-names are dropped. Queries then count the values of a dropped name under `OTHERS`, the sum of everything that is not
-listed individually.
+A sample holds only the most active topics, and these change over time. Old samples still refer to the topics that were
+active then, so more names are needed than one sample has. Beyond the limit, the least recently used names are dropped.
+Queries then count the values of a dropped name under `OTHERS`, the total of all unlisted topics or groups.
 """
 TOPICS_PER_GROUP_MAX: Final = 64
 TIMING_TOLERANCE: Final = 0.1
@@ -55,8 +54,10 @@ class Catalog(msgspec.Struct, frozen=True, array_like=True, tag=2):
     """
 
     def merge(self, later: Catalog, last_minute: int) -> Catalog:
-        """Returns a new catalog of topic and group names that combines `self` with a `later` catalog. `last_minute` is
-        the number of the last minute that `self` covers.
+        """Returns a new catalog that has the topic and group names of both `self` and the `later` catalog.
+
+        `last_minute` is the number of the last minute that `self` covers. If a group no longer reads a topic in
+        `later`, it counts as having read the topic until that minute.
         """
         groups = _merge_names(self.groups, later.groups, NAMES_PER_ROW * GROUPS_MAX)
         former_topics = dict(self.former_topics)

@@ -76,8 +76,9 @@ class PeriodValues(msgspec.Struct, frozen=True, kw_only=True, array_like=True, g
     counted_s: float
     """The seconds that this period's counters cover, measured on the monotonic clock."""
     sizes_minute: int | None
-    """The number of the minute at whose end this period's topic sizes were measured. None if the sizes were not
-    measured."""
+    """When this period's topic sizes were measured, as the number of the minute that had just ended. None if the sizes
+    were not measured.
+    """
     brokers: tuple[int, ...]
     topics: Table
     groups: Table
@@ -94,8 +95,9 @@ class TableRules(NamedTuple):
     typecodes: str
     """The `array` type code of each column."""
     add: Callable[[Row, Row], Row]
-    """A function that combines the values of two topics or two groups from the same period. It is used, for example, to
-    sum up those that have no series of their own."""
+    """A function that combines the rows of two topics, or of two groups, from the same period. For example, it builds
+    the total for all topics that have no time series of their own.
+    """
     append: Callable[[Row, Row], Row]
     """A function that combines the rows of one topic or group from an earlier and a later sample."""
 

@@ -121,12 +121,12 @@ class SeriesSampler:
                 led.sizes[name] = size
 
     def _read_topics(self, sizes: dict[str, float]) -> Generator[None, None, dict[str, Candidate]]:
-        """Returns each topic's size and its traffic since the last sample, by topic name.
+        """Returns each topic's size, its traffic since the last sample, and its activity score, by topic name.
 
-        Each result also has an activity score, because a broker records time series only for its most active topics.
-        The console computes a topic's total from the series of all brokers that have a replica. So a topic that is busy
-        on its leaders should be recorded by its followers too. For that reason, replication traffic counts as activity,
-        and the result includes topics for which this broker has only follower replicas.
+        A broker records time series only for the topics with the highest scores. But the console computes a topic's
+        total from the series of all brokers that have a replica. So the followers of a busy topic should record it too.
+        That is why replication traffic counts as activity, and why the result includes topics that this broker only
+        follows.
         """
         topics_stats = self._replicas.topics_stats
         counts: dict[TopicStats, tuple[int, ...]] = {}

@@ -151,7 +151,7 @@ async def _find_gaps(source: SharePartition, offsets: Sequence[int]) -> set[int]
     """Returns which of the sorted offsets have no record, and so need no dead letter.
 
     An archived offset can lack a record for two reasons. Compaction may have removed the record after its delivery. Or
-    the offset was delivered by Apache Kafka or an older release, which deliver even offsets without a record.
+    the offset was delivered by Apache Kafka or an older Barnabas release, which deliver even offsets without a record.
 
     If the log cannot be read at an offset, the offset is assumed to have a record.
     """

@@ -21,7 +21,9 @@ class FailedJobs(NamedTuple):
     no dead letter topic.
     """
     follow_success: bool
-    """Whether a member has accepted any record of the partition between the previous failure and this one."""
+    """Whether these failed records follow a success: a member has accepted some record of the partition since the
+    previous failure.
+    """
 
 
 def remember_failed_jobs(table: RefusalTable, group: str, topic: str, jobs: FailedJobs) -> None:

@@ -153,7 +153,9 @@ class SharePartition:
         self._is_verifying = self._is_paused = False
         self._records: InFlightRecords | None = None
         self._settings = group.settings
-        """The group's settings from which the current backoffs and delays were computed."""
+        """The group's settings as this share partition last saw them. When they change, the waits of postponed records
+        are recomputed.
+        """
         self._last_timeout: LockTimeout | None = None
         self._has_turned_strict = False
         self._jobs = 0
@@ -276,8 +278,9 @@ class SharePartition:
     def confirm_leadership(self) -> bool:
         """Whether this broker has been the partition's leader ever since the share partition was loaded.
 
-        A leader can keep its role while the leader epoch rises by one. But if the epoch has risen by two or more since
-        the previous call, another broker may have led in between. The result is then False.
+        If the leader epoch has risen by one since the previous call and this broker still leads, there was no other
+        leader. But if the epoch has risen by two or more, another broker may have led in between. The result is then
+        False.
         """
         state = self.replica.state
         if state.is_leader and state.leader_epoch == self._seen_epoch + 1:

@@ -42,8 +42,8 @@ def recover_state(
 ) -> Generator[Call, StateResult, StateResult]:
     """Reads and, if necessary, repairs a share partition's stored state. Returns that state, or the first error.
 
-    This generator yields calls to the share coordinator, and is sent their results. The `leader_epoch` in the returned
-    state is the one that was stored before this call, not the current one.
+    This generator does no I/O. It yields each call to the share coordinator, and the caller sends the result back in.
+    The `leader_epoch` in the returned state is the one that was stored before the recovery, not the current one.
     """
     summary = yield ReadSummary()
     if summary.error:
@@ -77,8 +77,8 @@ def find_truncation(
     log_end_offset: int,
     losses: Sequence[Loss],
 ) -> int | None:
-    """Returns the offset from which the stored share state refers to records that the log has lost. Returns None if the
-    state refers to no lost records.
+    """Detects whether a share partition's stored state refers to records that the log has lost. If so, returns the
+    offset at which the loss begins. Otherwise returns None.
     """
     end_offset = _end_of(stored)
     later = [(epoch, start_offset) for epoch, start_offset in epochs if epoch > stored_epoch]

@@ -44,9 +44,9 @@ class AbandonedRecords:
     def schedule(self, replica: Replica) -> None:
         """Queues a search for unreadable remote records at the start of a log that this broker leads.
 
-        Records can become unreadable when the operator accepts a new object store in place of the old one. So each log
-        is searched once after that. If the log starts with unreadable records, the search is repeated until they are
-        readable again or deleted.
+        If the operator accepts a new object store in place of the old one, the records in the old store can become
+        unreadable. So each log is searched once for each newly accepted store. If the search finds unreadable records,
+        it is repeated until those records are readable again or deleted.
         """
         store_id = self._context.config.barnabas_tiered_accept_store
         if not store_id or not replica.state.is_leader or not self._context.guards.may_write():

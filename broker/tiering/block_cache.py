@@ -153,7 +153,9 @@ class BlockCache:
             self.blocks.trim()
 
     def is_new(self, key: _BlockKey) -> bool:
-        """Whether both hold: the block is cached, and no consumer is known to have read past it."""
+        """Whether the block is cached and still unread, in the sense that no consumer is known to have read past its
+        end.
+        """
         return key in self.blocks and key not in self._ever_passed
 
     def mark_passed(self, key: _BlockKey) -> None:

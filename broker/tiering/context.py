@@ -37,11 +37,11 @@ class Guards(Protocol):
 
     def earliest_ms(self) -> int:
         """Returns the lowest timestamp that this broker may write into a remote segment's DELETE_STARTED event. That is
-        the timestamp that a backup point would get now, or 0 without a backup.
+        the timestamp that a new backup point would get now, or 0 without a backup.
 
-        Backup points that are older than the event may still need the segment, so `may_delete` keeps its objects until
-        those points have expired. If this broker's clock is behind, its own time would make the event look too old. The
-        objects would then be deleted too early.
+        Backup points from before the event may still need the segment. So `may_delete` keeps the segment's objects
+        until those points have expired. If this broker's clock is behind and the event used that clock, some of those
+        points would seem newer than the event. The objects would then be deleted too early.
         """
 
     def damaged_segments(self) -> Iterable[Uuid]:

@@ -27,8 +27,8 @@ LOAD_POLL_S: Final = 0.2
 
 
 def find_readable_end(segment: RemoteSegment, lineage: Lineage) -> int:
-    """Returns the offset up to which this remote segment could be read in place of the local log. `lineage` has the
-    local log's leader epochs.
+    """Returns the offset up to which a reader might get this remote segment's records instead of the local log's.
+    `lineage` has the local log's leader epochs.
 
     There are two kinds of reader:
 

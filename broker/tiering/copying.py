@@ -1,6 +1,6 @@
 """Copies the closed segments of the partitions that this broker leads, oldest first.
 
-    check the batches -> write COPY_STARTED -> upload -> write COPY_FINISHED -> the reader applies it -> local retention
+    check the batches -> write COPY_STARTED -> upload -> write COPY_FINISHED -> read that event back -> local retention
 
 Because of this order, the metadata lists every object before it exists, and a local segment is deleted only after its
 copy is recorded.
@@ -92,8 +92,10 @@ class SegmentCopier:
         self._error_throttle = LogThrottle(ERROR_INTERVAL_S)
         self._waiting_since_s: dict[Replica, float] = {}
         self._producers: dict[Replica, KnownProducers] = {}
-        """The producer state at the end of each replica's last copied segment. The upload of the next segment takes the
-        entry. If that segment's producer snapshot file is missing, the entry is used to rebuild the file.
+        """For each replica, the producer snapshot at the end of its last copied segment.
+
+        The upload of the next segment needs a producer snapshot too. If that snapshot's file is missing, the snapshot
+        is rebuilt from the one kept here.
         """
 
     def schedule(self, replica: Replica) -> None:
@@ -235,10 +237,11 @@ class SegmentCopier:
         return True
 
     async def _begin_attempt(self, replica: Replica, new: RemoteSegment) -> RemoteSegment:
-        """Records the start of an upload, and returns the segment metadata to use for it.
+        """Records the start of an upload in `__remote_log_metadata`, and returns the segment metadata for the upload.
 
-        That is normally `new`. After many failures, this reuses the metadata from a failed attempt for the same
-        records. Otherwise the metadata topic would keep growing.
+        The result is normally `new`, which has a new segment id. After many failed uploads of the same records, the
+        result is the metadata of an earlier attempt, and nothing is written. That keeps endless failures from filling
+        the topic.
         """
         failures = self.failures.get(replica)
         failed = None if failures is None else failures.take_settled()

@@ -36,8 +36,8 @@ class DownloadCache(Generic[V]):
     ) -> None:
         """Creates an empty cache.
 
-        `dispose` is called with a list of evicted values. The cache keeps no reference to them, so `dispose` decides
-        where they are freed.
+        `dispose` is called with a list of evicted values, to which the cache keeps no other reference. This lets
+        `dispose` free the values on another thread, if freeing them is slow.
         """
         self.limits = limits
         self.size = 0

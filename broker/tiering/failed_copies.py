@@ -16,9 +16,9 @@ from storage.remote.segment_metadata import RemoteSegment
 ATTEMPTS_MAX: Final = 20
 """After this many failed uploads of one segment, a new attempt reuses the remote segment id of the oldest attempt.
 
-An upload that timed out may still reach the store later, and overwrite the objects of an attempt with the same id. So
-the new attempt must wait until the oldest one can no longer arrive. With the default retry intervals, that time has
-already passed after this many attempts.
+An upload that timed out may still reach the store later. It would then overwrite the objects of the new attempt, which
+has the same id. So the new attempt waits until the oldest upload can no longer arrive. With the default retry
+intervals, this adds no delay, because this many attempts take longer than that.
 """
 
 

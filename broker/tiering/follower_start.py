@@ -89,8 +89,8 @@ class FollowerStarts:
 
 
 class _Leader:
-    """A follower's requests to the leader of one partition. The follower uses them to find out where it can continue
-    after the remote segments.
+    """Sends a follower's ListOffsets and OffsetForLeaderEpoch requests to the leader of one partition. From the
+    responses, the follower finds out where to resume fetching after it has skipped the remote segments.
     """
 
     def __init__(

@@ -99,8 +99,8 @@ class MetadataTopic:
         return bool(cursors) and cursors[metadata_partition(*key, len(cursors))].is_loaded
 
     def is_complete_for(self, key: PartitionKey) -> bool:
-        """Whether the partition's remote segments are fully known: their metadata has been loaded, and none of its
-        records was unreadable.
+        """Whether this broker knows all of the partition's remote segments. The partition's part of
+        `__remote_log_metadata` must be loaded, and no record anywhere in that topic may have been unreadable.
         """
         return self.is_loaded(key) and not self._reader.has_unreadable_records
 

@@ -55,10 +55,10 @@ class KnownProducers(NamedTuple):
 def collect_files(
     log: Log, segments: Sequence[Segment], lineage: Lineage, known: KnownProducers | None
 ) -> SegmentFiles:
-    """Collects the data and indexes to upload for one segment.
+    """Collects the data and indexes to upload for one segment, `segments[-2]`.
 
-    The segment to upload is `segments[-2]`: the list starts with the log's first segment, and ends with the successor
-    of the one to upload.
+    `segments` are the log's segments, from its first one up to the one that follows the segment to upload. The earlier
+    segments are needed if a missing producer snapshot must be rebuilt.
     """
     segment, end_offset = segments[-2], segments[-1].base_offset
     producers = _producers_at_end(log, segments, known)

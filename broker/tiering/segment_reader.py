@@ -104,9 +104,9 @@ class SegmentReader:
     async def first_at_or_after(
         self, timestamp: int, from_offset: int, start_offset: int, max_decompressed_bytes: int
     ) -> TimestampAndOffset | None:
-        """Finds the first record at or after `start_offset` whose timestamp is at least `timestamp`.
+        """Finds the first record whose timestamp is at least `timestamp`. Records below `start_offset` are ignored.
 
-        The search begins at `from_offset`, which comes from the time index.
+        `from_offset` is a hint from the time index, which lets the search skip the earlier batches.
         """
         if from_offset > max(start_offset, self._segment.start_offset):
             # The index has no checksum. If the batch contradicts its entry, the record may be an earlier one.
@@ -216,10 +216,12 @@ class SegmentReader:
         return limit
 
     async def _end_of_batches(self, first: _Batch, limit: int, end_offset: int) -> tuple[int, int]:
-        """Finds how far a read that starts with the batch `first` can go. The read may include only whole batches that
-        end by the file position `limit` and have offsets below `end_offset`.
+        """Finds how far a read that starts with the batch `first` can go.
 
-        Returns the file position after the last such batch, and an offset that is above all offsets in the read.
+        The read includes only whole batches. Each batch must end at or before the file position `limit`, and its
+        offsets must be below `end_offset`.
+
+        Returns (the file position after the read's last batch, an offset that is higher than all offsets in the read).
         """
         positions = self._index.positions
         # The scan starts at the last index entry within both limits.

@@ -87,7 +87,8 @@ class StoreIdentity:
         self._is_in_doubt = True
 
     def schedule(self) -> None:
-        """Queues a check of the object store's id, if it is not certain that the store is this cluster's.
+        """Queues a check that the object store is this cluster's, but only if there is reason for doubt. One such
+        reason is a change of `barnabas.tiered.accept.store`.
 
         There is no periodic check, because that would keep an idle broker's I/O process from exiting.
         """

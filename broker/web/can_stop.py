@@ -4,8 +4,8 @@
         nodes=1,2                       asks about these nodes together instead
         allow-single-replica            accepts the downtime of partitions with one replica
         allow-min-isr-equals-replicas   accepts that partitions which need all their replicas reject writes
-    /identity       JSON with the node's id, cluster id and host names, and whether it is stopping or about to
-    /stop-intent    the same, after it has noted the intent to stop
+    /identity       JSON with the node's id, cluster id and host names, and whether it is stopping or intends to
+    /stop-intent    records that this node intends to stop, and returns the same JSON as /identity
         seconds=N                       how long the intent lasts; 0 withdraws it
 
 `/can-stop` takes no lock. Two nodes that ask at the same time may both get 200, although only one of them can safely

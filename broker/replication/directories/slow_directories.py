@@ -189,8 +189,8 @@ class DirectoryThread:
     def _do(self, works: tuple[_Work, ...]) -> tuple[list[WorkResult], float]:
         """Runs work items in order on the directory's thread. It stops early once STRETCH_S has passed.
 
-        Returns (results, duration). The results are those of the items that ran. The duration is that of the last item
-        that the disk slowed down, or 0 if there was no such item.
+        Returns the results of the items that ran, and a duration in seconds. If some items were slow because they
+        waited for the disk, the duration is how long the last of them took. Otherwise it is 0.
         """
         outcomes: list[WorkResult] = []
         slow_s = 0.0

@@ -7,11 +7,11 @@ from dataclasses import dataclass
 
 @dataclass(slots=True)
 class CopyProgress:
-    """Tracks when a follower must next compare one log's producers with its leader's."""
+    """Tracks when a follower must next ask the leader which of a log's producers are still active."""
 
     end_offset: int | None = None
-    """The log end offset at which the follower will next ask the leader about its producers. None if no such request is
-    planned.
+    """When the follower's log reaches this offset, the follower will ask the leader which producers are still active.
+    None if no such request is planned.
     """
     producer_count: int = 0
     """The number of producers that the follower's log had when the follower last asked the leader about its

@@ -48,8 +48,8 @@ class FastFetchLoop:
         self._slow = slow
         self._quota = quota
         self._sync_deadlines: Deadlines = {}
-        """The dictionary that holds the timeout for the fast path's current or last wait for a sync. During the wait,
-        this `FastFetchLoop` is a key in the dictionary. Removing the key cancels the timeout.
+        """The dictionary of timeouts in which this loop registered itself when it last began to wait for a sync. The
+        loop is still waiting as long as it is a key in the dictionary. Removing the key cancels the timeout.
         """
         self._advanced: list[FetchState] = []
         self.fetches = 0

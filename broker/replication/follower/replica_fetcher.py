@@ -246,10 +246,9 @@ class ReplicaFetcher:
             self._idle = None
 
     async def _until_synced(self) -> None:
-        """Waits before the next fetch until the appended records are synced, for the partitions that require this
-        (flush.messages=1).
+        """Delays the next fetch until the appended records are synced, for the partitions with flush.messages=1.
 
-        Meanwhile, the fetcher sends no separate request for its other partitions, so they are delayed too. The delay is
+        All partitions of this fetcher share one fetch request, so the other partitions are delayed too. The delay is
         usually short, because the logs are synced together.
         """
         start_s = self._clock.monotonic()
@@ -322,8 +321,8 @@ class ReplicaFetcher:
     async def _look_up(self, states: Sequence[FetchState]) -> None:
         """Looks up the leader's log start and end offsets for the partitions whose fetch offset was out of range.
 
-        This takes two requests, and both offsets can grow in between. The end offsets must be requested first, so that
-        the start offsets are the more recent ones.
+        This takes two requests: first for the end offsets, and then for the start offsets. The leader's offsets can
+        grow between the requests. Keep this order, so that the start offsets are the more recent values.
         """
         ends = await self._offsets(states, LATEST)
         starts = await self._offsets(states, EARLIEST)

@@ -41,7 +41,11 @@ class FollowerStartOffsets:
         return min(self._reported.get(replica, start_offset), start_offset)
 
     def moved(self, replica: Replica, before: int) -> None:
-        """Checkpoints the replica's new log start offset. Until that is done, `before` is reported."""
+        """Called when a follower's log start offset has advanced from `before`.
+
+        If the new offset is inside a segment, this writes it to the checkpoint file. Until the write is done, the
+        follower keeps reporting `before` to its leader.
+        """
         if replica.log.log_start_offset > replica.log.segments[0].base_offset:
             self._reported.setdefault(replica, before)
             self._write(replica)

@@ -267,7 +267,9 @@ class Truncation(NamedTuple):
     offset: int
     is_whole: bool = False
     remote: RemotePrefix | None = None
-    """The records before `offset` that exist only in remote storage, if the log restarts after them."""
+    """If the log is emptied and restarts at `offset`, this describes the earlier records that are in remote storage.
+    None if there are no such records.
+    """
 
 
 class FetchState:
@@ -298,8 +300,8 @@ class FetchState:
         for the replica too.
 
         A leader starts waiting for a replica before the metadata shows that replica in the ISR. So the flag is set as
-        soon as the replica has caught up and sends a fetch from the leader's high watermark. It is cleared if a
-        response leaves the replica behind the high watermark.
+        soon as a response shows that the replica's fetch offset had reached the leader's high watermark. The flag is
+        cleared if the replica is still behind the high watermark after appending a response.
         """
         self.key: FetchKey = (replica.topic_id, replica.topic_partition.partition)
         self.leader_epoch = leader_epoch
@@ -368,8 +370,9 @@ class FetchState:
     def has_backlog(self) -> bool:
         """Whether the replica is catching up: it has old records to fetch, and no producer waits for it.
 
-        This includes a replica that must fetch its last batches again after a crash (`unconfirmed`). The response to
-        that fetch may be large, because it also has all records written since the crash.
+        After a crash, a replica may have to fetch its last batches again to verify them (`unconfirmed`). That also
+        counts as old records to fetch, because the response includes everything written since the crash, and so may be
+        large.
         """
         return not self.is_awaited and (bool(self.lag) or self.unconfirmed is not None)
 
@@ -537,8 +540,8 @@ class FetcherStateMachine:
     def awaits_sync(self) -> bool:
         """Whether the next fetch must wait until a log has been synced.
 
-        Normally the fetch waits only for the partitions that producers are waiting for (`is_awaited`). If this fetcher
-        has no such partition, the fetch waits for all pending syncs.
+        If producers wait for some of this fetcher's replicas (`is_awaited`), only the syncs of those replicas delay the
+        fetch. If producers wait for none of the replicas, any pending sync delays the fetch.
         """
         if not self._unsynced:
             return False
@@ -668,8 +671,10 @@ class FetcherStateMachine:
         return not (self._changed or self._pausing or self._unsynced or self._needing_recovery or self._lagging)
 
     def in_sync(self, key: FetchKey, data: FetchResponse.PartitionData) -> FetchState | None:
-        """Returns the partition's state if the fast path can append `data`. That requires that the partition has no
-        error, divergence or lag. Otherwise returns None, and `judge` must handle the data.
+        """Returns the partition's state if the fast path can append `data`, the partition's part of a fetch response.
+
+        Returns None if the partition has an error, has diverged from the leader, or lags. The general path (`judge`)
+        must then handle the data.
         """
         state = self._states.get(key)
         if (
@@ -686,7 +691,9 @@ class FetcherStateMachine:
         return state
 
     def advance(self, state: FetchState, end_offset: int) -> None:
-        """Advances a partition's fetch offset after the fast path has appended records of the leader's epoch."""
+        """Moves a partition's fetch offset to `end_offset`, after the fast path has appended records. The records must
+        be from the current leader epoch.
+        """
         key = state.key
         state.offset = end_offset
         state.last_fetched_epoch = state.leader_epoch
@@ -696,10 +703,11 @@ class FetcherStateMachine:
             self._unsynced[key] = None
 
     def continue_with(self, request: FetchRequest, advanced: list[FetchState]) -> bool:
-        """Turns `request` into the next fetch, in place, for the fast path. `advanced` are the partitions whose fetch
-        offsets have moved.
+        """Reuses `request` as the fast path's next fetch, by writing the new fetch offsets into it. `advanced` are the
+        partitions whose fetch offsets have moved.
 
-        Returns False, and changes nothing, if records must be synced first, or if any other partition has changed too.
+        Returns False, and changes nothing, if records must be synced first, or if a partition outside `advanced` has
+        changed.
         """
         if self._unsynced or len(self._changed) != len(advanced):
             return False
@@ -708,9 +716,9 @@ class FetcherStateMachine:
         return True
 
     def take_back(self, advanced: list[FetchState]) -> None:
-        """Records that the request built by `continue_with` was never sent, so that the next request lists the
-        `advanced` partitions again.
+        """Records that the fast path built a fetch request (`continue_with`) but could not send it.
 
+        `advanced` are the partitions whose new fetch offsets were in that request. The next request lists them again.
         The fetch session stays valid, and can continue on a new connection.
         """
         self._changed.update(dict.fromkeys(state.key for state in advanced))
@@ -724,8 +732,9 @@ class FetcherStateMachine:
     def on_response(
         self, response: FetchResponse
     ) -> tuple[ErrorCode, list[tuple[FetchState, FetchResponse.PartitionData]]]:
-        """Applies a fetch response to the session. Returns its top-level error, and the partitions to pass to
-        `judge`.
+        """Applies a fetch response to the fetch session. Returns the response's top-level error code, and a (fetch
+        state, response data) pair for each partition. The caller passes each pair to `judge`, which decides what to do
+        with the data.
         """
         code = self.session.finish(response)
         if code != ErrorCode.NONE:
@@ -858,10 +867,10 @@ class FetcherStateMachine:
         self._touch(state)
 
     def found_remote(self, state: FetchState, remote: RemotePrefix | None, now_s: float) -> None:
-        """Applies the result of a lookup in remote storage. `remote` is the part of the partition that is stored there.
+        """Applies the result of looking up which of the partition's records are in remote storage.
 
-        The follower's log will be emptied, and will restart at the end of that part. If `remote` is None, the partition
-        backs off and then fetches again, to learn what has changed at the leader.
+        `remote` describes those records. The follower's log will be emptied, and will restart after them. If `remote`
+        is None, the partition backs off and then fetches again, to learn what has changed at the leader.
         """
         if not self.is_current(state) or state.phase is not FetchPhase.MOVED:
             return

@@ -24,10 +24,11 @@ new fetch session has more partitions, the following requests handle the rest.
 def take_positions(
     host: FetchHost, session: FetchSession, params: FetchParams, partitions: list[FetchPartition]
 ) -> bool:
-    """Records followers' fetch offsets, and marks the partitions that have nothing to read as idle.
+    """Records a follower's fetch offsets. For any client, it also marks the partitions that have nothing to read as
+    idle, so that later fetches skip them.
 
-    `partitions` are the session's active partitions (those that are not idle), limited to the ones that the client is
-    authorized to read. Returns False if any of them needs the general path.
+    `partitions` are the session's partitions that are not idle yet and that the client is authorized to read. Returns
+    False if the fetch cannot stay on the fast path, for example because a partition has an error.
     """
     follower_id, is_committed = params.replica_id, params.is_read_committed
     if follower_id >= 0 and host.is_stale(params):
@@ -70,10 +71,10 @@ def take_positions(
 
 
 def _keeps_consumer(host: FetchHost, replica: Replica, params: FetchParams, offset: int) -> bool:
-    """Whether the consumer can keep fetching this partition from this broker until the replica changes.
+    """Whether this broker is sure to keep serving the partition to the consumer, at least until the replica changes.
 
-    Only then may the fetch session skip the partition as idle. The result is False if the broker might have to send the
-    consumer to another replica. An example is a follower in the consumer's rack.
+    The result is False if the broker might have to redirect the consumer, for example to a follower in the consumer's
+    rack. The partition must then not be marked as idle, because fetches skip idle partitions.
     """
     state = replica.state
     if not state.is_leader:

@@ -146,11 +146,11 @@ class FetchResult:
         self.remaining_bytes = remaining_bytes
         """The number of bytes that may still be added to the fetch response."""
         self.backlog_bytes = remaining_bytes // 2
-        """How many more bytes a response to a follower may carry for partitions in which that follower is outside the
-        ISR.
+        """In a response to a follower, the bytes that are left for the partitions in which that follower is out of
+        sync.
 
-        These partitions start with half of the response's size limit, so that they cannot displace the records that
-        producers wait for.
+        Together, these partitions get half of the response's size limit. That keeps them from displacing the in-sync
+        partitions, whose records producers are waiting for.
         """
         self.responses: PartitionResponses = []
         self.size = 0
@@ -174,7 +174,7 @@ class FetchResult:
         request.
         """
         self.available: dict[Replica, int] = {}
-        """The number of bytes that were read from each replica in `requested`."""
+        """The number of bytes that the fetch has read from each replica. The keys are the same as in `requested`."""
 
 
 def read_all(
@@ -563,7 +563,7 @@ def _missing_end(log: Log, end_offset: int) -> bytes:
 
     A reader advances only past offsets for which it gets a batch. Without the empty batch, followers and consumers
     would not reach the end of the log until another record is appended. Apache Kafka's cleaner leaves such a batch in
-    the log itself, but older releases did not.
+    the log itself, but older Kafka releases did not.
     """
     last_offset = end_offset - 1
     epoch = log.leader_epochs.epoch_for_offset(last_offset)

@@ -6,7 +6,7 @@ request is incremental, and lists changed and forgotten partitions. An increment
 A partition that returned records moves to the end of the read order. That keeps fetching fair when only a few
 partitions fit in a response. A fetch reads only the partitions that are not idle (`session_state.py`).
 
-The session cache is bounded. When it is full, a new session may evict a stale session, or a smaller session that is old
+The session cache is bounded. At its limit, a new session may evict a stale session, or a smaller session that is old
 enough. A follower's session may also evict a consumer's. If no session can be evicted, the client is served without a
 session. A session uses either topic names or ids, as its first request did. Counterpart: FetchSession, FetchManager,
 FetchContext. Kafka shards its cache against lock contention, which a single thread does not have.
@@ -220,11 +220,11 @@ class FetchSessions:
     def find_next(
         self, session_id: int, epoch: int, asked: Iterable[Asked], uses_topic_ids: bool
     ) -> FetchSession | None:
-        """Applies an incremental fetch request to its session on the fast path, and returns the session. The caller
-        then calls `advance`.
+        """Finds the session of an incremental fetch, and applies the request's partitions (`asked`) to it. The caller
+        must then call `advance`, which moves the session to its next epoch.
 
-        Returns None if the session is unknown, the epoch is wrong, or the request adds a partition. The caller must
-        then use `open`.
+        This is a fast path. It returns None if the session is unknown, the epoch is wrong, or the request adds a
+        partition. The caller must then use the general method, `open`.
         """
         session = self._sessions.get(session_id)
         if session is None or session.epoch != epoch or session.uses_topic_ids is not uses_topic_ids:

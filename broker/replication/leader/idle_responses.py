@@ -65,8 +65,8 @@ class IdleResponses:
 
 
 class IdleResponse(msgspec.Struct, eq=False):
-    """The cached response for a partition with nothing new to read. The partition's replica calls `wake` when that
-    changes. Implements `IdleReader`.
+    """The cached response for a partition in which a consumer has nothing new to read. The partition's replica calls
+    `wake` to drop the cached response when it may be outdated. Implements `IdleReader`.
     """
 
     owner: IdleResponses

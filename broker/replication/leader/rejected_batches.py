@@ -97,11 +97,12 @@ class _Rejection:
         self.came(sequence)
 
     def came(self, sequence: int) -> None:
-        """Records that another batch of the producer was rejected. `sequence` is its first sequence.
+        """Records that another batch of the producer was rejected. `sequence` is the batch's first sequence number.
 
-        A producer begins each round of retries with the oldest batch that it still has. So if `BEGINNINGS` rounds in a
-        row begin with this batch, the producer has dropped the earlier batches. The broker then stops waiting for
-        those, and waits for this batch instead (`first`).
+        The broker waits for the producer to resend its oldest rejected batch (`first`), but the producer may have
+        dropped that batch. A producer begins each round of retries with the oldest batch that it still has. So if
+        `BEGINNINGS` rounds in a row begin with `sequence`, the earlier batches are gone. The broker then waits for
+        `sequence` instead.
         """
         if not _is_behind(sequence, self._latest):
             self._beginnings = self._beginnings + 1 if sequence == self._beginning else 1
@@ -147,8 +148,8 @@ class RejectedBatches:
     def check_first(self, replica: LeaderReplica, batch: RecordBatch) -> None:
         """Raises ApiError if this batch would overtake an earlier, rejected batch of its producer.
 
-        The log accepts any sequence number from a producer that it does not know yet. Only such a producer needs this
-        check.
+        Only producers that the log does not know yet are checked here, because the log accepts any sequence number from
+        them. For known producers, the log checks the order itself.
         """
         self._forget_old()
         if not _is_idempotent(batch) or replica.log.producer_state.knows_next_sequence(batch.producer_id):

@@ -223,11 +223,10 @@ class FetchSession:
             self.idle[key].counted_reads += 1
 
     def drop_sent(self) -> None:
-        """Updates `unsent`, the idle partitions whose new high watermark the client has yet to receive. Call this after
-        a fetch response was built.
+        """Removes from `unsent` the partitions whose high watermark is in the fetch response that was just built.
 
-        A partition is removed if the response had its current high watermark. It stays if its high watermark has
-        advanced again since the response was built.
+        `unsent` has the idle partitions whose new high watermark the client has yet to receive. A partition stays in it
+        if its high watermark has advanced again since the response was built.
         """
         for key, partition in list(self.unsent.items()):
             if partition.high_watermark == self.idle[key].replica.log.high_watermark:
@@ -235,8 +234,8 @@ class FetchSession:
 
 
 class IdlePartition(msgspec.Struct, eq=False):
-    """A partition that its session's fetches skip, because it has nothing new to read. The partition's replica calls
-    `wake` when that changes. Implements `IdleReader`.
+    """A partition of a fetch session in which the client has nothing new to read, so that fetches skip it. The
+    partition's replica calls `wake` when fetches must read the partition again. Implements `IdleReader`.
     """
 
     session: FetchSession

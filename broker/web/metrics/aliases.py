@@ -40,9 +40,11 @@ class Alias(NamedTuple):
     name: str
     type: str
     of_all_topics: bool = True
-    """Whether the alias includes the unlabelled series, which is the total over all topics."""
+    """Whether this alternative metric name is also used for the metric's unlabelled series, which is the total over all
+    topics.
+    """
     of_topics: bool = True
-    """Whether the alias includes the labelled series, such as those of single topics."""
+    """Whether this alternative metric name is used for the metric's labelled series, such as those of single topics."""
 
 
 class _Bean(NamedTuple):

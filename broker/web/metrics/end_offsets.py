@@ -116,7 +116,7 @@ class EndOffsets:
 
 
 class _Leader:
-    """A connection to another broker that leads partitions, with the offsets that this broker last returned."""
+    """A connection to another broker, and a cache of the offsets that it returned for the partitions it leads."""
 
     def __init__(self, endpoint: Endpoint, link: LeaderConnection, clock: Clock, timestamp: int) -> None:
         self._timestamp = timestamp

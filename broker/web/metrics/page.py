@@ -70,7 +70,9 @@ class Slices:
             await self.wait_for(asyncio.sleep(SLICE_S))
 
     async def wait_for(self, others: Awaitable[T]) -> T:
-        """Awaits `others` and returns its result. The wait does not count as time spent building the page."""
+        """Awaits `others`, which is work that happens elsewhere, and returns its result. The wait does not count as
+        time spent building the HTTP page.
+        """
         self.end()
         result = await others
         self._begin()
