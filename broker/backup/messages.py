@@ -195,8 +195,10 @@ class Reply(msgspec.Struct, frozen=True, omit_defaults=True):
     uploaded: Uploaded | None = None
     metadata_batch: tuple[int, int] | None = None
     settings: dict[str, str | None] | None = None
-    """The broker's cluster-wide settings, without those that are specific to this broker. This field is set only in the
-    reply to `Poll`. Brokers of earlier releases never set it.
+    """This broker's values of the settings that should be equal on all nodes, such as retention. The backup stores them
+    in order to configure restored nodes.
+
+    This field is set only in the reply to `Poll`. Brokers of earlier releases never set it.
     """
     has_only_changes: bool = False
     """Whether `positions` and `removed` hold only the changes since the earlier report that `Resume.known_digest`
