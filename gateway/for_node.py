@@ -70,8 +70,8 @@ class LaunchSpec(msgspec.Struct):
     advertised: list[tuple[str, int]] = []
     """The advertised address of the Kafka listener through which the gateway reaches its own node.
 
-    Metadata responses name the node by this address. The gateway does not connect to it, but uses the bootstrap address
-    in `client` instead.
+    Metadata responses give this address for the node. Whenever a Kafka client in the gateway would connect to this
+    address, it connects to the bootstrap address from the field `client` instead.
     """
     client_addresses: list[tuple[str, int]] = []
     """The advertised addresses that the console may suggest to its users, the preferred one first.

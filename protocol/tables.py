@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from protocol.native._native import Table
 
 ERROR_CODE: Final = "error_code"
-"""The error metrics count the response fields that have this name, both at the top level and in nested arrays."""
+"""The name of the response fields that the error metrics count, both at the top level and in nested arrays."""
 
 
 class ValueType(IntEnum):

@@ -49,10 +49,10 @@ class ThrottledReplicas(NamedTuple):
 
     @property
     def brokers(self) -> set[int]:
-        """The ids of the brokers in the topic's lists of throttled replicas. A broker is left out if a user has set its
-        throttle rates.
+        """The ids of the brokers whose throttle rates belong to this topic's reassignment.
 
-        Empty if the lists are wildcards.
+        These are the brokers in the topic's lists of throttled replicas, except for brokers whose rates a user has set.
+        The result is empty if the lists are wildcards.
         """
         named = (pair.partition(":")[2] for pair in (self.leaders | self.followers) - {MARK})
         return {int(broker) for broker in named if broker.isdecimal() and KEEPS_RATES + broker not in self.leaders}

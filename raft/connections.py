@@ -73,7 +73,8 @@ class RequestManager:
             self._bootstrap_servers = [*(each for each in self._bootstrap_servers if each.id != server.id), server]
 
     def set_voters(self, voters: Sequence[Node]) -> None:
-        """Sets the voters that this node asks for the leader, in addition to the configured bootstrap servers.
+        """Sets the current voters. When this node looks for the leader, it asks these voters as well as the configured
+        bootstrap servers.
 
         The node can then still find the leader after all its bootstrap servers have been removed from the cluster.
         """

@@ -217,9 +217,10 @@ class RaftDriver:
         self._is_closed = False
         self._is_syncing_committed = False
         self.suspects_damage = asyncio.Event()
-        """An event that is set when this node's log or snapshot may be damaged.
+        """An event that is set when this node's metadata log or snapshot may be damaged. It makes the metadata scrubber
+        check these files at once.
 
-        Such damage can keep another member from catching up.
+        The check is urgent, because the damage can keep another quorum member from catching up.
         """
         self._sent_offsets: deque[int] = deque(maxlen=SENT_OFFSETS_KEPT)
 
@@ -340,8 +341,9 @@ class RaftDriver:
         """The leader's id, or None if there is no leader or the leader has been silent for longer than the fetch
         timeout.
 
-        Use this instead of `leader_and_epoch` to find a leader that is alive. If the leader dies and this voter cannot
-        win an election, the voter goes back to following the dead leader. `leader_and_epoch` then names that leader.
+        Use this instead of `leader_and_epoch` to find a leader that is alive. `leader_and_epoch` can name a dead
+        leader: a voter that fails to win an election goes back to following its previous leader, even if that leader
+        has died.
         """
         leader_id = self.leader_and_epoch.leader_id
         is_silent = self.leader_silence_s * 1000 > self.config.fetch_timeout_ms

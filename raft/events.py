@@ -259,9 +259,11 @@ class SyncLog(msgspec.Struct, frozen=True):
 class ReleaseIdleEnd(msgspec.Struct, frozen=True):
     """Effect: check whether this node may truncate its log to `offset`, although that drops committed records.
 
-    Before its last restart, this node noted on disk that some records from `offset` on were committed. The current
-    leader does not have these records. If they change no metadata, as with NoOpRecords, the driver allows the
-    truncation with an `IdleEndReleased` event. Otherwise this node stops.
+    The leader lacks this node's records from `offset` on. But according to the committed offset that this node stored
+    before its last restart, some of those records are committed.
+
+    The driver reads the records. If they change no metadata, as with NoOpRecords, it allows the truncation with an
+    `IdleEndReleased` event. Otherwise this node stops.
     """
 
     offset: int

@@ -113,8 +113,10 @@ class LogOutline:
         assert epoch == self.epochs[-1].epoch, (self, epoch)
 
     def end_offset_for_epoch(self, epoch: int) -> OffsetAndEpoch:
-        """Returns the latest epoch in the log that is at most `epoch`, together with the end offset of the returned
-        epoch.
+        """Returns where the leader epoch `epoch` ends in the log, as (end offset, epoch).
+
+        If the log has no records of that epoch, the result describes the closest earlier epoch. For example, if the log
+        has the epochs 3 and 7, asking for epoch 5 returns the end of epoch 3.
         """
         if not self.epochs or epoch > self.epochs[-1].epoch:
             return self.end
@@ -130,8 +132,10 @@ class LogOutline:
         return found
 
     def validate(self, offset: int, epoch: int, first_checksum: int | None = None) -> Validation:
-        """Checks whether another replica's log is a prefix of this log. The replica's log ends at `offset`, and its
-        last record is from `epoch`.
+        """Checks whether another replica's log is a prefix of this log.
+
+        The other log ends at `offset`, and its last record is from `epoch`. `first_checksum` is the CRC of that epoch's
+        first batch in the other log, if it is known.
         """
         if self.start_offset == 0 and offset == 0:
             return Validation(ValidationKind.VALID, OffsetAndEpoch(0, 0))
@@ -180,7 +184,7 @@ class LogOutline:
     def add_snapshot(self, snapshot_id: OffsetAndEpoch) -> None:
         """Adds a snapshot's id to this summary of the log.
 
-        A snapshot that ends before the log start offset is ignored. That happens if the log's start was deleted while
+        The snapshot is ignored if it ends before the log start offset. This happens if old segments were deleted while
         the snapshot was being written.
         """
         if snapshot_id not in self.snapshots and snapshot_id.offset >= self.start_offset:
@@ -351,7 +355,10 @@ class ReplicatedLog(Protocol):
     def open_snapshot(self, snapshot_id: OffsetAndEpoch) -> RawSnapshotReader | None: ...
 
     def snapshot_to_keep(self, now_ms: int) -> OffsetAndEpoch | None:
-        """Returns the oldest snapshot that retention keeps, or None if there is nothing to delete."""
+        """Returns the oldest snapshot that retention must keep. Everything before that snapshot may be deleted.
+
+        Returns None if nothing is due for deletion.
+        """
         ...
 
     def delete_before(self, snapshot_id: OffsetAndEpoch) -> None:

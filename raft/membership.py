@@ -405,8 +405,10 @@ def maybe_join(quorum: Quorum, follower: Follower) -> float | None:
 
     The voter set may already have an entry with this node's id but another directory id. There are two cases:
 
-    - The entry is left over, for example from this node's former disk. This node first asks the leader to remove it.
-    - This node was removed from the voter set, and the entry is its replacement. This node sends no request.
+    - The entry is outdated, for example because it belongs to this node's former disk. This node first asks the leader
+      to remove the entry.
+    - The entry belongs to another machine, which has replaced this node as a voter. This node then does not ask to
+      join.
     """
     config = quorum.config
     is_due = (

@@ -67,10 +67,11 @@ def check_committed_voters(quorum: Quorum, request: Message) -> None:
 
 
 def has_grown(own: ReplicaKey, voters: VoterSet, since_offset: int, theirs: CommittedVoters) -> bool:
-    """Whether a peer's committed voter set, `theirs`, shows that this sole voter's log is outdated.
+    """Whether a peer's request shows that the quorum has gained voters that this node does not know about.
 
-    According to the local log, this node (`own`) has been the only voter since `since_offset`. The local log is
-    outdated if `theirs` applies at a later offset, and lists both this node and other voters.
+    This node (`own`) believes that it has been the only voter since the log offset `since_offset`. `theirs` is the
+    committed voter set that the peer has sent. The quorum has grown if `theirs` is from a later offset, and lists this
+    node together with other voters.
     """
     if any(key in voters.removed for key in theirs.keys):
         return False  # Voters that were declared lost may have continued by themselves.

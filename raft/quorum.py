@@ -202,10 +202,15 @@ class Quorum:
         - The node's log has lost records.
         - The node's log is empty, and the node is not allowed to create the cluster.
 
-        Suppose that a leader appends the record that removes it from the voters. It then loses the leadership before
-        any other node has fetched that record. The other nodes still count it as a voter and ask for its vote. It
-        refuses, because its log is longer than theirs. If they have no majority without that vote, only the removed
-        voter can win. Kafka does not let a removed voter run, and its quorum stays without a leader in that case.
+        A removed voter must be able to run for election, or the quorum could get stuck:
+
+        1. A leader appends the record that removes it from the voters.
+        2. It loses the leadership before any other node has fetched that record.
+        3. The other nodes still count it as a voter, and ask for its vote.
+        4. It refuses, because its log is longer than theirs.
+
+        If the other nodes have no majority without that vote, only the removed voter can win. Kafka does not let a
+        removed voter run, so its quorum stays without a leader in that case.
         """
         if self.lost_end is not None or (not self._may_create_cluster and self.outline.end_offset == 0):
             return False
@@ -514,10 +519,12 @@ class Quorum:
     def early_election_at_ms(self, leader_id: int) -> float:
         """Returns when this node should start an election, after the leader's process has died.
 
-        All voters notice the death at the same moment. If they all started an election at once, they could split the
-        vote, which costs a whole election timeout. So they start one after another, in the order of their ids. The gap
-        between two voters is long enough for the first one to win. It is kept short, because the second voter waits in
-        vain if the first one is down.
+        All voters notice the leader's death at the same moment. If they all started an election at once, they could
+        split the vote, which costs a whole election timeout. So they start one after another, in the order of their
+        ids.
+
+        Each voter gives the previous one just enough time to win. A longer delay would be wasted if the previous voter
+        is down.
         """
         own_id = self.config.node_id
         turn = sum(voter_id < own_id for voter_id in self.membership.voters.ids if voter_id != leader_id)

@@ -54,11 +54,12 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 FRESH_MS = 5_000
-"""The longest time between two fetch responses for which a caught-up follower assumes that the records in the second
-response are newly written.
+"""How recent the previous fetch response must be for a follower to assume that newly fetched records were only just
+written.
 
-The timestamp of a newly written record is close to the current time on the leader. The follower compares that timestamp
-with its own clock to detect clock skew.
+If the follower was caught up at the previous response, the leader has written the new records since then. Their
+timestamps are therefore close to the current time on the leader. The follower compares them with its own clock to
+detect clock skew.
 """
 
 
@@ -331,10 +332,11 @@ def _on_duplicate_id(quorum: Quorum, node: Node, epoch: int, error: ErrorCode) -
     There are two possible causes. Another process may be running with the same node id. Or this node was the leader
     before it lost its disk, and no new leader has been elected yet. Kafka exits in both cases.
 
-    This node tells the causes apart by who has responded. If the response comes from the leader itself, a second
-    process with this node's id exists, and DuplicateNodeIdError is raised. A response from any other node proves
-    nothing. This node then puts the reported epoch into its next fetches, so that the leader, if it exists, accepts
-    them and responds.
+    If the response comes from the leader itself, a second process with this node's id is running, and
+    DuplicateNodeIdError is raised.
+
+    A response from any other node fits both causes. So this node tries to get a response from the leader, in case one
+    exists. It puts the reported `epoch` into its next fetches, so that the leader will accept them.
     """
     config = quorum.config
     if error in (ErrorCode.NONE, ErrorCode.UNKNOWN_SERVER_ERROR):
@@ -574,9 +576,9 @@ def _abandon(quorum: Quorum, follower: Follower) -> None:
 def _install(quorum: Quorum, follower: Follower, snapshot_id: OffsetAndEpoch) -> None:
     """Replaces the log with a snapshot that has been fetched completely from the leader.
 
-    The state machine at once treats the log as empty and starting at the snapshot's end. The driver changes the files
-    later, and then reads the voters from the snapshot. Until the voters are known, this node neither fetches nor starts
-    an election.
+    From this call on, the Raft state machine regards the log as empty, with the snapshot's end offset as its start. The
+    files on disk are changed later, by the driver, which then also reads the voters from the snapshot. Until the voters
+    are known, this node neither fetches nor starts an election.
     """
     follower.fetching_snapshot = None
     outline = quorum.outline

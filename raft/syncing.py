@@ -51,7 +51,7 @@ class LogSyncer:
         synced.
         """
         self.awaited_offset = 0
-        """The end offset of the last batch whose sync a request is waiting for."""
+        """The offset up to which records must be synced without delay, because a request is waiting for them."""
         self._log = replicated_log
         self._disk = disk
         self._linger_ms = linger_ms

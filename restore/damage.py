@@ -174,9 +174,10 @@ def _confirmed(batches: Sequence[RecordBatch], expected: Range) -> Iterator[Reco
 def intact_batches(
     reader: PositionalReader, size: int, offsets: range, last_epoch: int
 ) -> Iterator[RecordBatch | Damage]:
-    """Yields the intact batches in order, and a `Damage` for each range of lost offsets between them.
+    """Reads the batches of the offset range `offsets` from `reader`. Yields each intact batch, and a `Damage` for each
+    range of lost offsets, in offset order.
 
-    `last_epoch` is the leader epoch of the last offset, or -1.
+    `last_epoch` is the leader epoch of the last offset in `offsets`, or -1.
     """
     for found in BatchChain(reader, size, offsets.start, offsets.stop).with_holes(last_epoch):
         yield Damage(found.start_offset, found.end_offset, found.problem) if isinstance(found, Defect) else found

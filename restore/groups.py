@@ -116,10 +116,10 @@ def lowered_offsets(
 def lowered_share_states(
     batches: Iterable[RecordBatch], ends: Mapping[tuple[Uuid, int], int]
 ) -> Iterator[CoordinatorRecord]:
-    """Yields records for `__share_group_state` that make the share groups forget offsets that the restored logs do not
-    have.
+    """Yields the records that adjust the share groups' state to the restored logs.
 
-    Each record is a new snapshot of one share partition, without the state of offsets beyond the log end offset.
+    A share group may have state for offsets beyond the end of a restored log. For each such share partition, this
+    yields a new snapshot record for `__share_group_state`, which leaves those offsets out.
 
     `ends` has the log end offsets. `batches` are from one partition of `__share_group_state`.
     """

@@ -77,9 +77,9 @@ def build_log(
     """Turns a partition's downloaded files into a complete, synced log. Raises DamagedLogError if log recovery rejects
     any downloaded batch.
 
-    `stale_ends` matters only for an incomplete backup point, in which the backups of some partitions are older than the
-    rest. It has the end offsets of those partitions. If a group's offset lies beyond such an end, the offset is
-    lowered.
+    In an incomplete backup point, some partitions have older data than the rest. `stale_ends` has the log end offsets
+    of these older partitions. If a group has committed an offset beyond one of these log ends, the restore lowers the
+    committed offset to the log end.
 
     If lost offsets force the restore to abort a transaction, the transaction is added to `losses`.
     """
@@ -127,8 +127,10 @@ def _prepare_segments(
 ) -> tuple[int, set[int]]:
     """Turns the downloaded files into segments.
 
-    Returns the size in bytes that the log must have, and the ids of the producers whose open transactions must not be
-    committed.
+    Returns a pair:
+
+    - The size in bytes that the finished log must have.
+    - The ids of the producers whose transaction must be aborted, because its marker may be among the lost offsets.
     """
     directory, layout, size, holes, tiered = download
     name = layout.name.topic_partition

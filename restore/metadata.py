@@ -115,10 +115,10 @@ def _with_schemas_topics(image: MetadataImage, plan: RestorePlan) -> MetadataIma
 def _registration(broker_id: int, plan: RestorePlan, directory: Uuid) -> BrokerRegistration:
     """Returns the registration of a restored broker, which starts out fenced.
 
-    The registration has no listeners. That tells the controller that a restore wrote it
+    The registration has no listeners, which tells the controller that it was written by a restore
     (`broker/controller/brokers.py`). When the broker starts, the controller compares the broker's directory id with
-    `directory`. A different id means that the broker was formatted instead of restored, and must not lead with its
-    empty logs.
+    `directory`. If the ids differ, the broker was formatted instead of restored. Its logs are then empty, so it must
+    not become a leader.
     """
     return BrokerRegistration(
         id=broker_id,

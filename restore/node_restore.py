@@ -93,11 +93,11 @@ class NodeRestore:
         self.losses = Losses(skips_damage=skips_damage)
         self._holes: dict[str, list[Hole]] = {}
         self._may_repeat_writes = False
-        """Whether both hold: this download has resumed an interrupted attempt, and its files are not synced yet.
+        """Whether this download may be writing bytes that an interrupted attempt has already written. True from the
+        moment when the download resumes until its first sync.
 
-        The interrupted attempt may have written the same bytes, and failed to sync them. After a failed sync, a second
-        sync can succeed without making the data durable. So while this is True, the data is also read back from the
-        disk after the sync.
+        The interrupted attempt may have failed to sync these bytes. After a failed sync, a second sync can succeed
+        without making the data durable. So while this is True, the data is also read back from the disk after the sync.
         """
         self._logs = _spread(list(self._led_logs(image)), node.config.log_dirs)
         self._reads = list(plan_reads(self._destinations()))
@@ -144,9 +144,11 @@ class NodeRestore:
     def claim_directories(self, locks: ExitStack, interrupted: Progress | None) -> None:
         """Locks the node's directories for the restore, and checks that they can be used.
 
-        `interrupted` is the progress of an earlier attempt, which the caller has read before taking the lock, or None.
-        If the progress on disk is now different, another restore has written to the directories, and this raises
-        RestoreError. Without an earlier attempt, this also checks that there is enough space.
+        `interrupted` is the progress of an earlier attempt, or None if there was none. The caller has read it before
+        the directories were locked, so another restore may have written to them since. This method therefore reads the
+        progress again, and raises RestoreError if it has changed.
+
+        If there was no earlier attempt, the method also checks that there is enough disk space.
         """
         self.node.lock(locks)
         if self.node.read_progress() != interrupted:

@@ -15,19 +15,22 @@ from config.single_node import CLUSTER_ID_KEY
 
 class LackingSettings(NamedTuple):
     safer: dict[str, str]
-    """The retention and durability settings in which this node is less safe than the original cluster.
+    """The retention and durability settings with which this node could lose data that the original cluster would have
+    kept.
 
-    Each key maps to the value that would make the node as safe.
+    Maps each setting's name to the value that this node needs in order to be as safe as the original.
     """
     for_start: dict[str, str]
-    """The safer retention and durability values (`safer`), but only for the keys that the user has not set in this
-    node's configuration.
+    """The settings that `barnabas restore` adds as `--override` options when it prints the command to start the node.
+
+    These are the retention and durability values that make the node as safe as the original cluster (`safer`). A
+    setting is left out if the user has set it in this node's configuration.
     """
     others: list[str]
-    """The original cluster's settings that this node lacks, apart from the retention and durability settings in
-    `safer`. Each is given as KEY=VALUE.
+    """The settings that the original cluster had but this node lacks, each as KEY=VALUE. For a secret, only KEY is
+    given.
 
-    For a secret, only KEY is given.
+    Retention and durability settings are not included, because the field `safer` covers them.
     """
 
     @property

@@ -116,8 +116,9 @@ class Planner:
         self._latest = latest
         self._opened_numbers: list[int] = []
         self.losses = Losses(skips_damage=options.skips_damage)
-        """The offsets found damaged while the restore plan was made. Planning reads the records of transaction states
-        and schemas.
+        """The damaged offsets that were found while the restore plan was made.
+
+        To make the plan, the planner reads `__transaction_state` and the schema registry's topics from the backup.
         """
         try:
             self._current_plan = current_plan(self._chain, latest)
@@ -157,15 +158,15 @@ class Planner:
         return *self._new_plan(random.uuid(), now_ms), True
 
     def _source_of(self, plan: RestorePlan) -> int | None:
-        """Returns the number of the backup point that has the records to restore for `plan`, or None if no such point
-        is left.
+        """Returns the number of the backup point from which to read the records for `plan`. Returns None if no suitable
+        point is left.
 
-        Normally this is `plan.point`. But nodes are restored one by one. The first nodes may already be running, and
-        may have deleted `plan.point` as expired. For that case there is a copy: the restore of the first node appended
-        a copy of `plan.point` to the backup. The result is then the number of the copy.
+        Normally the result is `plan.point`. But nodes are restored one by one, and the first nodes may already be
+        running. They may have deleted `plan.point` because it has expired. The result is then the number of a copy of
+        that point, which the first node's restore has appended to the backup.
 
-        The copy lasts as long as it is needed. It expires only after the cluster has written a newer point with current
-        data for all partitions. That is impossible while a partition still waits for its node to be restored.
+        The copy does not expire while a node still needs it. It can expire only after the cluster has written a newer
+        point with current data for all partitions, and that requires every partition to be restored.
         """
         latest = self._latest
         if plan.point >= latest.oldest:

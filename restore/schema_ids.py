@@ -16,13 +16,14 @@ from restore.plan import SCHEMA_ID_GAP
 
 
 def raised_ids(records: Iterable[Record], earlier: Mapping[str, int]) -> dict[str, int]:
-    """Returns the schema id above which the restored registry may assign new ids, for each schema context.
+    """Returns the highest schema id that counts as used, for each schema context. The restored registry assigns only
+    higher ids.
 
-    The result is the highest known id plus SCHEMA_ID_GAP. Known ids come from two sources:
+    Each value is the highest known id plus SCHEMA_ID_GAP. Known ids come from two sources:
 
     - `records` are the records of the registry's topic, in any order.
-    - `earlier` is this function's result in the previous restore. That restore wrote its result to the registry's
-      topic, but the cluster may have been lost again before those records reached the backup.
+    - `earlier` is what this function returned in the previous restore. That restore wrote these ids to the registry's
+      topic. But they are missing from `records` if the cluster was lost again before the topic was backed up.
     """
     state = State(Config())
     for record in records:

@@ -38,8 +38,8 @@ class BackupPoint:
     ) -> None:
         """Opens the backup point `number`.
 
-        This needs the last full point at or before `number`, and the incremental points in between. If the caller has
-        already read these points, it passes them as `run`.
+        An incremental point cannot be read by itself. So this reads all points from the most recent full point up to
+        `number`. If the caller has already read these points, it passes them as `run`.
         """
         self._store = store
         self.map = map_function
@@ -62,8 +62,8 @@ class BackupPoint:
     def read(self, reads: Iterable[Read[T]]) -> Iterator[list[tuple[RangeContent, T]]]:
         """Runs read requests against the object store, and yields one list for each request.
 
-        A request covers one or more batch ranges in the backup. The list has a pair for each range: (checked content,
-        destination).
+        One request covers one or more backed-up ranges of batches. In the request, each range comes with a value that
+        says where its bytes go. The list has a pair for each range: (the range's checked content, that same value).
         """
         return self.map(partial(read_ranges, self._store), reads)
 
@@ -90,12 +90,12 @@ def report_gaps(name: TopicIdPartition, backup: PartitionBackup, losses: Losses)
 
 
 def read_ranges(store: ObjectStore, read: Read[T]) -> list[tuple[RangeContent, T]]:
-    """Runs one read request against the object store.
+    """Runs one read request against the object store, and checks the data.
 
-    The request covers one or more batch ranges in the backup. Returns a pair for each range: (checked content,
-    destination).
+    One request covers one or more backed-up ranges of batches. In `read`, each range comes with a value that says where
+    its bytes go. The result has a pair for each range: (the range's checked content, that same value).
 
-    Damage is part of the result; StoreError is raised only if the store itself fails.
+    Damaged or missing data is reported in the content. StoreError is raised only if the store itself fails.
     """
     try:
         data = memoryview(store.get_range(read.key, read.position, read.size))

@@ -126,9 +126,13 @@ class _Verifier:
     # Points.
 
     def _runs(self) -> list[range]:
-        """Splits the backup's point numbers into runs, oldest first. Each run is a full point and the incremental
-        points that follow it. An unreadable point is left out, unless it lies within the run of a later, readable
-        point."""
+        """Splits the backup's point numbers into runs, oldest first. A run is a full backup point and the incremental
+        points that follow it.
+
+        The runs are found by going backwards: a point's header names the full point at which its run begins. If the
+        last point of a run is unreadable, that is recorded as a problem, and the point is left out. Any other
+        unreadable point stays in its run.
+        """
         runs, number = [], self._latest.number
         while number >= self._latest.oldest:
             point = self._point_or_problem(number)

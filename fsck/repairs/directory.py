@@ -113,10 +113,12 @@ class CheckpointStep:
         *,
         is_clean: bool,
     ) -> None:
-        """Creates the step.
+        """Creates the step that updates the offset checkpoints of a log directory.
 
-        `ends` has the log end offsets. `lost` lists the logs that are missing, and `aside` lists the logs whose folders
-        the repair renames.
+        - `ends` has the log end offsets.
+        - `repaired` has the steps that repair individual logs.
+        - `lost` lists the logs that are missing.
+        - `aside` lists the logs whose folders the repair renames, so that the node no longer loads them.
         """
         self.directory = directory
         self.path = directory
@@ -170,8 +172,9 @@ def plan_repair(
 ) -> Plan:
     """Returns the ordered steps that repair the problems in `findings`.
 
-    `cluster` tells which partitions have replicas on other brokers. If `cluster` is None, an intact replica may exist
-    elsewhere. The plan then discards damaged records only if `is_only_replica` says that there is no other replica.
+    Damaged records are not discarded if another broker may have an intact copy. `cluster` tells which partitions have
+    replicas on other brokers. If `cluster` is None, every partition is assumed to have other replicas, unless
+    `is_only_replica` is set.
     """
     planner = _Planner(files, reports, cluster, new_uuid, now_ms, is_only_replica=is_only_replica)
     return planner.plan(findings)

@@ -58,7 +58,9 @@ class Owner(NamedTuple):
     directory's file wins.
     """
     main_id: Uuid | None
-    """The required directory id for the log directory that holds the metadata log."""
+    """The directory id by which the quorum knows this node as a voter. The log directory that holds the metadata log
+    must have this id.
+    """
     is_alone: bool
     """Whether this is a single-node cluster. If so, a lost cluster id can be replaced, because no other node has to
     know it.

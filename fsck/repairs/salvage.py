@@ -167,7 +167,9 @@ class _Salvage:
         self._incomplete = incomplete
         self._epochs = epochs
         self._next_offset = self._sources[0].first_offset if self._sources else min(start_offset, end_offset or 0)
-        """The offset that follows all offsets which the repair has so far either kept or found to be lost."""
+        """The offset that the next batch is expected to have. Every earlier offset has already been either kept or
+        recorded as lost.
+        """
         self._kept_up_to = self._next_offset
         self._lost: list[LostRange] = []
         self._broken: list[DamagedRange] = []
@@ -184,7 +186,9 @@ class _Salvage:
         so on.
         """
         self._misplaced: list[range] = []
-        """The offsets of the intact batches that the repair does not keep."""
+        """The offset ranges of the batches that have a correct CRC, but are dropped because their offsets do not fit
+        their position in the log.
+        """
 
     def run(self) -> LogPlan:
         plans: list[SegmentPlan | None] = []
@@ -313,8 +317,9 @@ class _Salvage:
     def _is_in_other_file(self, number: int, batch: RecordBatch) -> bool:
         """Whether another segment file has the same batch at the same offset.
 
-        This is asked about a batch whose offset does not fit its position in its own file. If another file has the
-        batch too, the offset is not damaged, and the two files just overlap.
+        The repair calls this for a batch whose offset does not follow from the preceding batch in its file. Either the
+        offset is damaged, or two segment files overlap. A copy of the batch in another file shows that the files
+        overlap.
         """
         for source in reversed(self._sources):
             if source.name and source is not self._sources[number] and source.first_offset <= batch.base_offset:
@@ -374,9 +379,13 @@ def _restore_batch(
     """Tries to recover a batch from a damaged byte range. This works if the damage is limited to the header fields that
     the batch's CRC does not cover.
 
-    Returns a pair. The first item is the corrected batch, or None if no batch can be recovered. The second item says
-    whether dropping the range might lose records. It is False only if the range holds an intact batch that starts
-    before `first_offset`, and so repeats earlier offsets.
+    Returns a pair:
+
+    - The corrected batch, or None if no batch can be recovered.
+    - Whether dropping the byte range might lose records.
+
+    `first_offset` is the offset at which the byte range should begin. If the range holds an intact batch that begins
+    before that offset, the batch only repeats earlier offsets. Only in that case is the pair's second item False.
     """
     batch = _read_intact_batch(file, broken)
     if batch is None:
@@ -452,8 +461,8 @@ def _is_damaged(files: ReadableFiles, path: str, base_offset: int) -> bool:
 def _begins_at(files: ReadableFiles, directory: str, name: str) -> int | None:
     """Returns the offset at which a segment file begins, or None if it has no valid batch.
 
-    The first batch's offset may be damaged. So if the first three batches are out of order, the median of their offsets
-    is used.
+    Normally this is the first batch's base offset. But that field may be damaged, so the next two batches are read too.
+    If the three base offsets are not in ascending order, the result is the middle value.
     """
     path = f"{directory}/{name}"
     offsets = [each.base_offset for each in islice(_valid_batches(files.open(path), files.file_size(path)), 3)]

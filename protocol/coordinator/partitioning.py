@@ -61,9 +61,10 @@ def partitioner(partitions: int) -> Callable[[str], int]:
 
 
 def partition_for(key: str, partitions: int) -> int:
-    """Returns the partition of an internal topic that owns a group id or transactional id.
+    """Returns the partition of `__consumer_offsets` or `__transaction_state` to which a group id or transactional id
+    belongs.
 
-    As in Kafka, this uses the absolute value of the hash, not its low 31 bits.
+    As in Kafka, a negative hash of the id is made positive by taking its absolute value, not by clearing its sign bit.
     """
     return partitioner(partitions)(key)
 

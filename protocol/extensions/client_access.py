@@ -42,7 +42,7 @@ class RegistryStatus(msgspec.Struct, frozen=True):
     """
     is_running: bool = False
     is_failing: bool = False
-    """Whether the schema registry's last health check or its most recent process has failed."""
+    """Whether the schema registry has failed its last health check, or crashed when it last ran."""
     checked_ago_s: float | None = None
     """The seconds since the schema registry's last health check, no matter who requested the check."""
 

@@ -59,9 +59,10 @@ class Stall(msgspec.Struct, frozen=True):
     def measure_wait_s(self, now_ms: int) -> float:
         """Returns how long a stuck group's next record has been unread, at the time `now_ms`.
 
-        The result is `waited_s` plus the time from `found_ms` to `now_ms`. On another machine or after a reboot, the
-        clock may be behind, so that this time is negative. It then counts as zero, because a shorter wait could make
-        the group look as if it were no longer stuck.
+        The result is `waited_s` plus the time that has passed since the stall was detected at `found_ms`.
+
+        `now_ms` can be earlier than `found_ms`, if the clock is behind after a reboot or on another machine. The result
+        is then just `waited_s`, because a smaller value could make the group look as if it were no longer stuck.
         """
         return self.waited_s + max(0, now_ms - self.found_ms) / 1000
 
@@ -74,9 +75,10 @@ class WatchedTopic(msgspec.Struct, frozen=True, omit_defaults=True):
     details.
     """
     has_own_members: bool = False
-    """Whether the topic has long been subscribed to by only some of the group's members.
+    """Whether only some of the group's members subscribe to the topic. The value changes only after the subscriptions
+    have stayed that way for a long time.
 
-    That happens if two services with different topics share one group id.
+    It is True, for example, if two services share one group id but read different topics.
     """
 
 

@@ -68,8 +68,11 @@ class LogReports(msgspec.Struct, frozen=True, array_like=True):
     time_ms: int
     """The broker's wall-clock time when it made this report.
 
-    If the clock has been set back, the broker reports a later time instead: that of the newest record in its replicas
-    of the coordinators' topics, such as `__consumer_offsets`.
+    The broker's clock may have been set back, so the value has two lower bounds:
+
+    - the timestamp of the newest record in the broker's replicas of the coordinators' topics, such as
+      `__consumer_offsets`;
+    - the time of the last data loss that the broker knows of.
     """
     logs: list[LogReport]
 
@@ -82,19 +85,21 @@ class Candidate(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     broker_id: int
     intact_epoch: int
-    """A broker epoch in which the replica is proven to have had all acknowledged records.
+    """The broker epoch up to which this replica is proven to have kept all acknowledged records.
 
-    UNKNOWN if there is no such proof.
+    The proof counts only while the broker is still registered with this epoch. UNKNOWN if the broker has restarted and
+    could not prove that it kept the records.
     """
 
 
 class PendingElection(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The replicas that the controller must consider when it next elects a partition's leader.
 
-    This struct is a tagged field of the partition's metadata records. The controller stores it only while the partition
-    cannot acknowledge writes, because it has no leader or too few in-sync replicas. A PartitionChangeRecord without the
-    tagged field clears the stored struct. Apache Kafka never writes the field, so each of its PartitionChangeRecords
-    clears the struct.
+    The controller stores this struct only while the partition cannot acknowledge writes, because it has no leader or
+    too few in-sync replicas.
+
+    The struct is a tagged field in the partition's metadata records. Any PartitionChangeRecord without that field
+    clears the struct. This includes every PartitionChangeRecord from Apache Kafka, which never writes the field.
     """
 
     last_isr: tuple[int, ...] = ()

@@ -38,7 +38,10 @@ class DiskHealth(msgspec.Struct, frozen=True, omit_defaults=True):
     pending_ms: int = 0
     """The age of the oldest unfinished write or sync."""
     stalled_ms: int = 0
-    """How long the oldest unfinished write or sync has waited without any other sync finishing."""
+    """How long the disk has made no progress while a write or sync is pending.
+
+    The time counts from the start of the oldest pending operation, and restarts whenever a sync finishes.
+    """
     median_sync_ms: float = 0
     """The median duration of the last few syncs; 0 if there were too few."""
     longest_sync_ms: float = 0
@@ -47,9 +50,11 @@ class DiskHealth(msgspec.Struct, frozen=True, omit_defaults=True):
     def is_hung(self, after_ms: int = FAULT_AFTER_MS) -> bool:
         """Whether the disk counts as hung, because a write or sync has been pending for too long.
 
-        The disk is hung if an operation has been pending for `after_ms`, and no other sync has finished in that time.
-        If other syncs do finish, an operation may be pending several times as long: the disk is working, and the
-        operation may just have a gigabyte to write.
+        There are two limits:
+
+        - If no other sync finishes while the operation is pending, the limit is `after_ms`.
+        - Otherwise the limit is several times as long. The disk is evidently working, and the operation may just have a
+          gigabyte to write.
         """
         return self.stalled_ms >= after_ms or self.pending_ms >= _BUSY_DISK_FACTOR * after_ms
 

@@ -35,27 +35,35 @@ class RecopyLog(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     Nothing is started if a copy for this leader epoch is already running or done.
     """
     is_chosen: bool = False
-    """Whether the operator has chosen the current leader as the replica to keep.
+    """Whether the operator has chosen to keep the current leader's replica, with `barnabas cluster keep-replica`.
 
-    A call to any broker may have this flag. If a call to the leader has both this flag and `starts`, the leader
-    compares its log with the segments in tiered storage.
+    The flag may be sent to any broker. If the leader receives it together with `starts`, the leader compares its log
+    with the segments in tiered storage.
     """
     discards: bool = False
-    """Whether the operator gave `--discard` to `barnabas cluster keep-replica`. Brokers read this only through
-    `lets_reassignment_delete_log` and `lets_leader_skip_saving`.
+    """Whether the operator has allowed records to be discarded, by passing `--discard` to `barnabas cluster
+    keep-replica`.
+
+    Which records may be discarded depends on `is_chosen`. So brokers do not read this field directly, but use the
+    properties `lets_reassignment_delete_log` and `lets_leader_skip_saving`.
     """
 
     @property
     def lets_reassignment_delete_log(self) -> bool:
-        """Whether a reassignment in this leader epoch may delete a follower's log that differs from the leader's."""
+        """Whether the broker may delete its log when a reassignment moves the replica to another broker.
+
+        Normally the broker keeps the log if its records are known to differ from another replica's, because the
+        operator may still want them. The permission to delete the log is valid only in this call's leader epoch.
+        """
         return self.discards and not self.is_chosen
 
     @property
     def lets_leader_skip_saving(self) -> bool:
-        """Whether the leader may continue a replica repair without saving a copy of some records.
+        """Whether the leader may give up some of its records if its disk has no room to save a copy of them.
 
-        Normally the leader first saves the records that it has, but that are missing from tiered storage. If this
-        property is True, the leader skips that step when its disk has no room for the copy.
+        During `barnabas cluster keep-replica`, the leader may turn out to have records that are missing from tiered
+        storage. It saves a copy of these records on its disk. If the disk is too full, the repair fails, unless this
+        property is True.
         """
         return self.discards and self.is_chosen
 
@@ -77,10 +85,10 @@ class RecopyReply(msgspec.Struct, frozen=True, kw_only=True):
     """The space in `log_dir` that a new copy of the partition's log may use; None if it is unknown."""
     copied_bytes: int = 0
     stray_path: str | None = None
-    """The path to which `barnabas cluster keep-replica` has saved data on this broker. For a follower, the data is its
-    old log. For a leader, it is the records that the leader has set aside.
+    """Where this broker has saved records that `barnabas cluster keep-replica` would otherwise lose.
 
-    None until the broker has finished copying.
+    A follower saves its old log there. A leader saves the records that are missing from tiered storage. None until the
+    broker has finished copying.
     """
     is_tiered: bool = False
     has_backup: bool = False
@@ -91,6 +99,6 @@ class RecopyReply(msgspec.Struct, frozen=True, kw_only=True):
     wrong_offsets: tuple[OffsetRange, ...] = ()
     """The offset ranges in which tiered storage has different records than the leader."""
     unchecked_offsets: tuple[OffsetRange, ...] = ()
-    """The offset ranges that could not be compared, because either tiered storage or the leader's log was
+    """The offset ranges in which the leader could not compare its log with tiered storage, because one of the two was
     unreadable.
     """

@@ -45,8 +45,9 @@ class RefusalKey(msgspec.Struct, frozen=True, omit_defaults=True):
     MEMBER), this is the value of the member's rejected setting.
     """
     group: str = ""
-    """The id of the affected group: a group that has lost records or jobs of the topic, or a group that rejected a
-    member.
+    """The id of the group that this report is about.
+
+    The group has rejected a member, or has lost records or jobs (a share group's records) of the topic `name`.
     """
     resource: ResourceType = ResourceType.TOPIC
     """The type of the resource that `name` refers to.
@@ -63,8 +64,9 @@ class RefusalKey(msgspec.Struct, frozen=True, omit_defaults=True):
     error: ErrorCode = ErrorCode.NONE
     """The error code with which an invalid request was rejected."""
     is_uncertain: bool = False
-    """Whether consumers may have fetched the expired records before they were deleted. Used only for the kind
-    EXPIRED.
+    """Used only for the kind EXPIRED, which reports records that retention has deleted before a group consumed them.
+
+    True if this is not certain, because the consumers may have fetched the records before the deletion.
     """
     cause: str = ""
     """For the kind MEMBER: why the group rejected the member, as a `MemberCause` (member_refusals.py)."""
@@ -90,9 +92,9 @@ class Refusal(msgspec.Struct, frozen=True, omit_defaults=True):
     deny_acls: tuple[DenyAcl, ...] = ()
     """The DENY ACLs that would override a new ALLOW ACL for the resource."""
     is_client_working: bool = False
-    """Whether the denied access is harmless.
+    """Whether an access denial is harmless, because the client works in spite of it.
 
-    That is so if the client was only looking up the resource, and otherwise produces or consumes successfully.
+    This is True if only a metadata lookup was denied, and the same client has recently produced or fetched records.
     """
     scram_iterations: dict[str, int] | None = None
     """For a failed login: the iteration count of each of the user's SCRAM credentials, by mechanism name.
@@ -100,4 +102,7 @@ class Refusal(msgspec.Struct, frozen=True, omit_defaults=True):
     Empty if the user has no SCRAM credentials, as with a PLAIN user. None if the broker runs release 0.5.
     """
     detail: str = ""
-    """For a rejected group member: what the member's setting conflicts with, or the coordinator's error message."""
+    """More information on why a group has rejected a member.
+
+    This is either the value with which the member's setting conflicts, or the coordinator's error message.
+    """

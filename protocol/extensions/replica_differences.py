@@ -46,8 +46,8 @@ class ReplicaDifference(msgspec.Struct, frozen=True, kw_only=True):
     """
     found_ms: int = 0
     compared_offset: int | None = None
-    """The offset up to which the broker has compared the replicas, while it searches for a further difference.
+    """How far the broker has got in its search for the next difference between the replicas, as an offset.
 
-    The search begins once the replicas no longer differ at `offset`. Until then, this field is None. During the search,
-    `offset` and `sides` still describe the old difference.
+    None while the replicas still differ at `offset`. Once that difference is gone, the broker compares the rest of the
+    log. Until it has finished, `offset` and `sides` still describe the old difference.
     """

@@ -11,9 +11,9 @@ import msgspec
 
 MINUTES: Final = 1
 QUARTERS: Final = 15
-"""The coarse resolution of the time series, in samples per point: a quarter of an hour.
+"""The number of samples that make up one point of the coarse time series. A point covers a quarter of an hour.
 
-`MINUTES` is the fine resolution.
+In the fine time series, a point has only one sample (`MINUTES`).
 """
 POINTS_KEPT: Final = {MINUTES: 24 * 60, QUARTERS: 7 * 24 * 4}
 TOPICS_MAX: Final = 400
@@ -95,8 +95,8 @@ class SeriesPoint(msgspec.Struct, kw_only=True, array_like=True, gc=False):
     has_sizes: bool
     """Whether the broker measured the topic sizes at the end of this point's interval.
 
-    A client adds up the sizes from all brokers, and must leave out a point for which this is False. Its sizes may be
-    from an earlier moment. If a partition's leader has changed since, both leaders would count the partition.
+    If this is False, the sizes may be from an earlier moment, and a client must leave them out when it adds up the
+    sizes from all brokers. Otherwise a partition whose leader has changed since that moment would be counted twice.
     """
     brokers: tuple[int, ...]
     """The ids of the brokers that were registered during the point's interval."""

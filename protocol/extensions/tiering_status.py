@@ -39,7 +39,9 @@ class TieredPartition(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     lag_bytes: int = 0
     """The size of the closed segments that have not been copied to the object store yet."""
     stalled_ms: int = 0
-    """How long a segment has been waiting to be copied to the object store, without any copy finishing in that time."""
+    """How long the copying of segments to the object store has made no progress, although a segment is waiting to be
+    copied.
+    """
     cause: str = ""
     """Why the copying of segments to the object store makes no progress, if the cause is known."""
     is_refused: bool = False

@@ -41,10 +41,10 @@ def topic_id_in(headers: Iterable[Header]) -> bytes | None:
 
 
 def with_topic_id(record: CoordinatorRecord, topic_id: bytes | None) -> CoordinatorRecord:
-    """Returns an offset commit record with `topic_id`, which comes from the record's header, copied into the record's
-    value.
+    """Returns a copy of an offset commit record, with the topic id in its value set to `topic_id`.
 
-    If the value already has a topic id, the record is returned unchanged.
+    The caller has read `topic_id` from the record's header. The record is returned unchanged if `topic_id` is None, or
+    if the value already has a topic id.
     """
     key, value, version = record
     if topic_id is None or type(value) is not OffsetCommitValue or value.topic_id != ZERO_UUID:

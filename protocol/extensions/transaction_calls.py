@@ -43,8 +43,9 @@ class OpenTransaction(msgspec.Struct, frozen=True, array_like=True, gc=False):
 class Commit(msgspec.Struct, frozen=True, array_like=True):
     """Identifies the records that belong to the last committed transaction of a transactional id.
 
-    A partition that has lost records may have lost the commit marker, so that the transaction looks open again.
-    `covers` tells whether such an open transaction belongs to this commit.
+    If a partition loses its newest records, it may lose the commit marker too. The committed transaction then looks
+    open again in that partition. The method `covers` tells whether a transaction that looks open is really this
+    committed one.
     """
 
     producer_id: int

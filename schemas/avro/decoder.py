@@ -21,8 +21,10 @@ class Decoder:
     def __init__(self, plain: Encoder | None, override: Type | None = None) -> None:
         """Creates a decoder.
 
-        With `plain=None`, the decoder produces Avro's JSON encoding, in which a union is `{"branch": value}`. To get
-        plain JSON instead, pass the matching encoder as `plain`.
+        `plain` selects the kind of JSON to produce:
+
+        - If it is None, the decoder produces Avro's JSON encoding, in which a union is `{"branch": value}`.
+        - If it is an `Encoder` for plain JSON, the decoder produces plain JSON, in which a union is its bare value.
 
         `override` is an alternative definition of a named type. The decoder uses it in place of the schema's own
         definition of that name.

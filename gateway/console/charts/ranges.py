@@ -43,8 +43,8 @@ def choose_range(text: str, extent: HistoryExtent | None, *, has_live: bool) -> 
     The `TimeRange` is None for live charts, which show the console's own polls of the cluster. The default range is a
     day, or less for a new cluster.
 
-    Suppose that the user chooses "week", but the brokers have recorded at most a day. The returned name is then "week",
-    and the `TimeRange` is one day. The charts then show the same data at a higher resolution.
+    The name and the `TimeRange` can differ. If the user chooses "week" but the brokers have recorded at most a day, the
+    name is "week" and the `TimeRange` is one day. That range covers all the data too, and has a higher resolution.
     """
     if extent is None or (has_live and text == LIVE):
         return LIVE, None

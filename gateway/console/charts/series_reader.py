@@ -37,7 +37,7 @@ RETRY_S: Final = 5.0
 SAMPLING_S: Final = 1.0
 """How many seconds a broker may need to take a sample of its metrics.
 
-The console's cached time series expire this long after the brokers' next sample is due.
+The console caches the brokers' time series until the next sample is due, plus this many seconds.
 """
 
 

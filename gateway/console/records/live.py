@@ -17,8 +17,8 @@ from protocol.ids import TopicPartition
 NOT_STARTED: Final = Span(10**18 - 1, 10**18 - 1)
 """The live view's read position for a partition that has had no leader since the user opened the view.
 
-The live view moves any position that is beyond the log end back to the log end. This offset is beyond the end of every
-real log. So once the partition has a leader, the view shows only the records that arrive from then on.
+The offset is deliberately beyond the end of every real log. Once the partition has a leader, the live view moves the
+position back to the log end. So the view shows only the records that arrive from then on.
 """
 
 

@@ -25,10 +25,10 @@ Timestamps can be out of order, so these offsets may still hold records from bef
 step: `find_ends` reads further if it still finds such records.
 """
 LOOKAHEAD_FETCHES: Final = 4
-"""Shortens the look-ahead of LOOKAHEAD_OFFSETS for partitions with large records.
+"""The most fetches per partition that a search initially spends on reading past its end time.
 
-A search reads somewhat past its end time, because timestamps can be out of order. With large records, reading
-LOOKAHEAD_OFFSETS would take many fetches. So the first step covers at most this many fetches per partition.
+A search for records up to an end time reads about LOOKAHEAD_OFFSETS further, because timestamps can be out of order. If
+the records are large, that would take many fetches. This limit then shortens the distance.
 """
 SAMPLE_OFFSETS: Final = 100
 

@@ -79,16 +79,18 @@ class Store:
     def held(self) -> Iterator[State]:
         """Locks the registry's state and read position for a `with` block, so that neither changes.
 
-        The block may run for a long time, because lookups on the event loop do not need this lock.
+        The block may run for a long time. It does not delay the lookups on the event loop, because they use a different
+        lock.
         """
         with self._turn:
             yield self.state
 
     @contextmanager
     def shared(self) -> Iterator[State]:
-        """Locks the registry's state for a `with` block, except while this thread parses or compares schemas.
+        """Locks the registry's state for a `with` block, but lets other threads change the state during slow work.
 
-        The lock is released for that work, so the state may change during any call to the parser.
+        The lock is released whenever this thread parses or compares schemas. So the state may change during any call to
+        the parser.
         """
         with self._turn, self.state.parser.releasing(self._turn):
             yield self.state

@@ -4,9 +4,9 @@ The writer reads the topic to its end, computes the change from that state, and 
 response once the records have been read back. If another Barnabas registry has written meanwhile, the broker rejects
 the batch (see `topic.py`), and the writer starts over.
 
-The broker does not make that check for Confluent's registry or Karapace, so their records can land just before our
-batch. If one of their records has the same schema id or record key as one of ours, their record wins. The writer writes
-back any of their records that our batch has overwritten, and starts over.
+The broker cannot detect writes by Confluent's registry or Karapace in this way. A record from one of these registries
+can therefore land just before our batch. If that record has the same schema id or record key as one of ours, the
+earlier record wins. The writer appends the earlier record again if our batch has overwritten it, and then starts over.
 
 When a schema is deleted permanently, the highest schema ids are stored too, so that no id is reused. They go into a
 `NOOP` record, which Confluent's registry and Karapace ignore.

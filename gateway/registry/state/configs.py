@@ -95,11 +95,12 @@ def set_mode(state: State, scope: str, text: str, is_forced: bool) -> Outcome[st
 
 
 def _clear_records(state: State, scope: str) -> list[TopicRecord]:
-    """Returns the tombstones that empty a subject or context when it is switched to the mode IMPORT.
+    """Returns the tombstones that empty a subject or context before it is switched to the mode IMPORT.
 
-    The tombstones permanently delete the versions that were soft-deleted before. Raises ApiError if a version is not
-    deleted, or is still referenced. Confluent's record type CLEAR_SUBJECT is not used, because Karapace would ignore
-    it.
+    All versions in `scope` must already be soft-deleted, and the tombstones delete them permanently. Raises ApiError if
+    a version is not soft-deleted, or if a schema outside `scope` references it.
+
+    Confluent has a record type for this purpose, CLEAR_SUBJECT. It is not used here, because Karapace would ignore it.
     """
     versions = state.versions_in(scope)
     if not all(each.deleted for each in versions):

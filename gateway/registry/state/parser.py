@@ -104,9 +104,9 @@ class Parser:
             self._thread.lock = None
 
     def compute(self, work: Callable[[], T]) -> T:
-        """Runs slow work that does not use the registry's state.
+        """Runs slow work, such as parsing a schema, and returns its result. The work must not use the registry's state.
 
-        Inside a `releasing` block, the state's lock is released while the work runs.
+        If this thread is inside a `with parser.releasing(lock)` block, that lock is released while the work runs.
         """
         lock = getattr(self._thread, "lock", None)
         if lock is None:
@@ -144,8 +144,9 @@ class Parser:
 
         The hashes are empty if the schema cannot be parsed.
 
-        `wanted_fields` is the hash of the field names in the schema being looked up. For a stored Avro schema, the slow
-        `normalized` hash is computed only if the stored schema has the same field names.
+        For an Avro schema, the hash `Fingerprints.normalized` is slow to compute. So it is computed only when a client
+        looks up a schema that has the same field names as the stored one. `wanted_fields` is the hash of the field
+        names in the client's schema.
         """
         key, cache = (context_of(version.subject), version.id), self._kept
         prints = self._prints.get(key)

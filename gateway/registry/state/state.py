@@ -61,9 +61,10 @@ class State:
         key takes one tombstone for each encoding.
         """
         self._rejected: dict[bytes, Version] = {}
-        """The rejected schema versions, by their record key in `_schemas`.
+        """The schema versions that this registry has read from `_schemas` but rejected, by record key.
 
-        A key is listed only while the rejected record is the latest one with that key.
+        A version is rejected if its schema id already belongs to a different schema. The entry is removed when a valid
+        record with the same key follows.
         """
 
     # Queries.
@@ -149,10 +150,12 @@ class State:
         ]
 
     def repairs(self) -> list[TopicRecord]:
-        """Returns the records to write to `_schemas` so that compaction does not keep a rejected record.
+        """Returns the records to write to `_schemas` in order to overwrite the records that this registry has rejected.
 
-        One record is returned for each key whose latest record was rejected. It repeats the last accepted value for
-        that key, or is a tombstone if no value was accepted.
+        The registry rejects a record whose schema id already belongs to a different schema. If that record stayed the
+        latest one with its key, compaction would keep it and drop the earlier, valid record. So the result has one
+        record for each affected key. This record repeats the key's last valid value, or is a tombstone if there is
+        none.
         """
         accepted = {key: self.version(each.subject, each.version) for key, each in self._rejected.items()}
         return [TopicRecord(key, None if each is None else msgspec.json.encode(each)) for key, each in accepted.items()]

@@ -1,6 +1,7 @@
 """Produces the records of an API v2 request. If any record cannot be serialized, none is produced.
 
-A request costs more CPU time if it uses a schema or its body exceeds 8 KB, because it then needs a thread.
+Small requests without a schema are serialized on the event loop. A request that uses a schema or exceeds 16 KB is
+serialized on a thread, which costs more CPU time.
 """
 
 from __future__ import annotations

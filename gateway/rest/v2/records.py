@@ -125,7 +125,10 @@ def _check_accepted(request: Request, format: str) -> None:
 
 
 def _reader_of(format: str, caller: Caller) -> Callable[[bytes, Source, Headers], object]:
-    """Returns the function that converts stored bytes to a consumer's format, or raises SerializationError."""
+    """Returns the function that converts a stored key or value to a consumer's format, such as `binary` or `json`.
+
+    The returned function raises SerializationError if the data cannot be converted.
+    """
     if format == BINARY:
         return lambda data, *_: bytes(data)
     if format == PLAIN_JSON:
