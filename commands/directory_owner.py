@@ -41,8 +41,8 @@ def act_as_owner(directories: Sequence[str]) -> Iterator[None]:
     For a directory that does not exist yet, the owner of its parent is used.
 
     The owner may be unable to access the directories or Barnabas's own code, for example because they are in root's
-    home. The block then has to run as root, which must not follow a link that the owner has placed. So if the
-    directories contain any symbolic link, UnsafeLinkError is raised instead.
+    home. The block then runs as root after all. But root must not follow a link that the owner has placed. So in this
+    case, any symbolic link in the directories raises UnsafeLinkError, and the block does not run.
     """
     existing = [_find_existing(each) for each in directories] if os.geteuid() == 0 else []
     owner = next((each for each in map(os.stat, existing) if each.st_uid != 0), None)

@@ -198,8 +198,9 @@ class CommandParser(argparse.ArgumentParser):
 
 
 def examples(command: str) -> list[str]:
-    """Returns the examples of a command such as `topic create`. An example also counts if it has options between
-    `topic` and `create`.
+    """Returns the example command lines for a command such as `topic create`.
+
+    The command's words need not be adjacent in an example, so `topic --json create` matches too.
     """
     words = command.split()[command.startswith("barnabas") :]
     lines = [line for line in _EXAMPLES.splitlines() if line]

@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import Final
 
 RELEASE_FILE: Final = "BARNABAS_RELEASE"
-"""The name of the file that marks an installation from the server package.
+"""The name of a marker file, which shows that Barnabas was installed from the server package.
 
-It is next to the folder `python`, and contains the release's name.
+The file is in the release's folder, next to the folder `python`. It contains the release's name.
 """
 
 

@@ -12,9 +12,9 @@ TCP_INFO_FIELDS: Final = struct.Struct("=68xI48xQ20xI8xQQQ44xI")
 tcpi_busy_time, tcpi_rwnd_limited and tcpi_snd_wnd.
 """
 _SIZE_MIN: Final = 184
-"""The smallest size of `struct tcp_info` that is accepted.
+"""The smallest `struct tcp_info` that is accepted from the kernel, in bytes.
 
-This size excludes the field tcpi_snd_wnd, which Linux before 5.4 lacks.
+A struct of this size has all needed fields except tcpi_snd_wnd, which was added in Linux 5.4.
 """
 _NO_ROUND_TRIP: Final = 0xFFFF_FFFF
 

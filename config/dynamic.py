@@ -244,8 +244,8 @@ class ConfigLayers:
     def after(self, settings: Mapping[str, str], stored: Mapping[str, str], *, is_cluster_default: bool) -> NodeConfig:
         """Returns the configuration that this node would have if `settings` replaced the `stored` dynamic settings.
 
-        `stored` may have an unusable value that the node is ignoring. If `settings` still has that same value, the
-        value is ignored here too. If it caused an error instead, no other setting could be changed.
+        `stored` may have an unusable value that the node is ignoring. If `settings` leaves that value unchanged, this
+        method ignores it too. Otherwise the unusable value would block every change to other settings.
         """
         settings = {
             name: text

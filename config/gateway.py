@@ -69,9 +69,10 @@ def service_bindings(config: NodeConfig) -> Iterator[ServiceBinding]:
 
 
 def is_customized(config: NodeConfig, binding: ServiceBinding) -> bool:
-    """Whether an HTTP service differs from the node's Kafka listeners in its host, key store or client authentication.
+    """Whether an HTTP service is set up differently from the node's Kafka listeners.
 
-    If so, a client that can connect to the Kafka listeners may still be unable to use the service.
+    That is the case if the service has another host or key store, or its own `ssl.client.auth` setting. A client that
+    can connect to the Kafka listeners may then still be unable to use the service.
     """
     properties = binding.properties
     return (

@@ -73,7 +73,7 @@ def process_settings(config: NodeConfig, number: int, count: int, host_name: str
 
 
 def check_processes(config: NodeConfig, count: int) -> None:
-    """Raises ConfigError if the configuration cannot be run as this many nodes."""
+    """Raises ConfigError if `serve --processes` cannot run `count` nodes with this configuration."""
     if not 1 <= count <= MAX_PROCESSES:
         raise ConfigError(f"--processes {count}: must be from 1 to {MAX_PROCESSES}")
     if not config.is_broker:

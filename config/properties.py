@@ -139,7 +139,9 @@ class _Settings:
         self.sources: dict[str, str] = {}
         self.warnings: list[str] = []
         self.suspect_values: list[str] = []
-        """Warnings about values in the file that may be read differently from how they look."""
+        """Warnings about values in the properties file that the user probably meant differently from how they are
+        parsed.
+        """
         self.missing_logins: list[str] = []
         """Error messages about missing credentials for connections between nodes.
 

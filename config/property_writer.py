@@ -13,9 +13,9 @@ _LETTERS = {"\t": "t", "\n": "n", "\r": "r", "\f": "f"}
 
 
 def settings_to_write(config: NodeConfig) -> str:
-    """Returns the settings that a file needs to reproduce this configuration.
+    """Returns the text of a .properties file that reproduces this configuration.
 
-    Keys without effect are omitted, unless the user set them.
+    A key that has no effect in Barnabas is included only if the user has set it.
     """
     written: dict[str, str] = {}
     for name, text in config.original.items():

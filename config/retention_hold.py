@@ -24,7 +24,8 @@ HOLD_SETTINGS: Final[Mapping[str, str]] = {RETENTION_HOURS: FOREVER, HELD: "true
 
 
 def is_held(settings: Mapping[str, str]) -> bool:
-    """Whether retention is turned off only because the operator has not chosen a retention yet.
+    """Whether the retention hold is in effect: records are kept forever, because the operator has not chosen a
+    retention yet.
 
     `settings` are the node's effective settings.
     """
@@ -41,9 +42,10 @@ def choose_first_retention(
     The first rule that applies decides:
 
     1. If the user has chosen a retention (`chosen_ms`), the result sets it.
-    2. The result is empty if `settings` already has a retention. It is also empty if the settings are known for the
-       cluster that wrote the data (`are_settings_known`).
-    3. Otherwise the result turns retention off, so that no records are deleted by accident.
+    2. If `settings` already has a retention, the result is empty.
+    3. If `are_settings_known`, the result is empty too. The flag means that the settings of the cluster that wrote the
+       data are known, for example from its backup.
+    4. Otherwise the result turns retention off, so that no records are deleted by accident.
     """
     if chosen_ms is not None:
         return {RETENTION_MS: str(chosen_ms)}

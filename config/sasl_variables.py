@@ -28,7 +28,10 @@ _SCRAM_MODULE: Final = "org.apache.kafka.common.security.scram.ScramLoginModule"
 
 
 class _NodeLogin(NamedTuple):
-    """The names that configure a login between nodes: two environment variables and one setting."""
+    """Describes where the credentials for a login between nodes come from.
+
+    Two environment variables hold the user name and the password, and a setting holds the SASL mechanism.
+    """
 
     user_variable: str
     password_variable: str
@@ -103,9 +106,9 @@ class _Translation:
     def _inter_broker_listener(self, opened: list[str]) -> str:
         """Returns the name of the inter-broker listener.
 
-        The settings of a node from a ZooKeeper cluster may not name one. The node then chooses one later in its
-        startup, and this method predicts that choice from the listeners in `opened`: PLAINTEXT, or else INTERNAL, or
-        else the first.
+        A node that comes from a ZooKeeper cluster may have no setting for this name. Such a node chooses the listener
+        later in its startup, so this method predicts the choice. Among the listeners in `opened`, it prefers PLAINTEXT,
+        then INTERNAL, and otherwise takes the first.
         """
         named = self._texts.get("inter.broker.listener.name") or self._texts.get("security.inter.broker.protocol")
         return (named or next((name for name in ("PLAINTEXT", "INTERNAL", *opened) if name in opened), "")).upper()

@@ -60,11 +60,10 @@ def settings_at(port: int, *, has_others: bool = False) -> dict[str, str]:
 
 
 def single_node_settings(given: Mapping[str, str]) -> dict[str, str]:
-    """Returns the defaults for a node without a server.properties.
+    """Returns the default settings for a node without a server.properties.
 
-    `given` are the settings from the environment and the command line.
-
-    If `given` describes a cluster, only the data directory is added.
+    `given` has the settings from the environment and the command line. They may show that the node is part of a larger
+    cluster, for example by naming voters. The result then has at most the default data directory.
     """
     settings = {"log.dirs": DATA_DIRECTORY} if "log.dir" not in given else {}
     if _QUORUM_KEYS & given.keys() or not set(_list_of(given, "process.roles", "broker,controller")) >= _BOTH_ROLES:

@@ -100,13 +100,15 @@ def _combine(static: NodeConfig, settings: Mapping[StoredKey, str]) -> tuple[Nod
 
 
 def _culprits(static: NodeConfig, settings: Mapping[StoredKey, str], problems: list[str]) -> list[StoredKey]:
-    """Chooses which stored settings to ignore in order to resolve the contradiction `problems[0]`.
+    """Chooses which stored dynamic settings to ignore in order to resolve the contradiction `problems[0]`.
 
-    It tries ignoring each setting in turn. A key may be stored twice, as a cluster default and for this broker. The
-    function then also tries ignoring both values together. Several of these options may resolve the contradiction. The
-    result is then the one that causes the fewest new contradictions.
+    The function tries these options:
 
-    The result is empty if no option helps, for example because the contradiction is within server.properties.
+    - Ignore any one stored setting.
+    - Ignore both values of a key that is stored twice: as a cluster default, and for this broker.
+
+    Among the options that resolve the contradiction, it picks the one that causes the fewest new contradictions. The
+    result is empty if no option helps, for example because the contradiction is within server.properties.
     """
     candidates = [[key] for key in settings]
     candidates += [

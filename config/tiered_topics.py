@@ -114,7 +114,11 @@ def is_tiered_and_compacted(values: Mapping[str, ConfigValue]) -> bool:
 
 
 def copy_lag(values: Mapping[str, ConfigValue], unit: str) -> int:
-    """Returns the effective remote.copy.lag.ms or remote.copy.lag.bytes; negative if it does not apply."""
+    """Returns a topic's effective remote.copy.lag.ms or remote.copy.lag.bytes. `unit` is `ms` or `bytes`.
+
+    The lag is capped at the topic's local retention, and a negative setting stands for the local retention. If that
+    retention is unlimited, a negative setting gives a negative result.
+    """
     lag, limit = as_int(values[f"remote.copy.lag.{unit}"]), local_retention(values, unit)
     # A segment expires only after its copy, so a longer lag would extend the retention.
     return limit if lag < 0 or 0 <= limit < lag else lag

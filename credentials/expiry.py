@@ -17,8 +17,8 @@ class Expiry(NamedTuple):
     lifetime_ms: int | None = None
     """The length of the certificate's validity period, or None for a CA certificate.
 
-    The key store's own certificate may be short-lived and renewed automatically. For such a certificate, the length is
-    used to start the expiry warning later. No warning then appears as long as renewal works.
+    The key store's own certificate may be short-lived and renewed automatically. The expiry warning for a short-lived
+    certificate therefore starts closer to its expiry. That way, no warning appears as long as renewal works.
     """
 
 

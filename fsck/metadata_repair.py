@@ -130,9 +130,9 @@ class MetadataStep:
         notes: Sequence[str] = (),
         now_ms: int | None = None,
     ) -> None:
-        """Creates a step that removes the files in `names`, and calls `repair`.
+        """Creates a step that calls `repair`, and then removes the files in `names` from the metadata log's folder.
 
-        Afterwards the step opens and closes the log, unless `now_ms` is None.
+        If `now_ms` is given, the step finally opens and closes the log, as a node's start and clean shutdown would.
         """
         self.directory = directory
         self.path = f"{directory}/{DIRECTORY_NAME}"
@@ -245,9 +245,11 @@ class _Planner:
     def _needless(self) -> list[str] | None:
         """Returns the files whose deletion repairs the metadata log, or None if deleting files would lose metadata.
 
-        The result has the damaged snapshots. A damaged segment can be deleted too, if a valid snapshot covers all its
-        records. The log then starts at the next segment. So the result also has all segments and snapshots from before
-        that new start.
+        The result always includes the damaged snapshots.
+
+        A damaged segment can be deleted only if a valid snapshot covers all its records. The log then starts at the
+        segment after the last damaged one. So the result also includes all segments and snapshots from before that new
+        start.
         """
         metadata = self._metadata
         if metadata.is_beginning_lost or metadata.left_out or metadata.lacks_committed_end:

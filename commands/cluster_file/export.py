@@ -195,10 +195,11 @@ class Exporter:
         )
 
     def _number_references(self) -> None:
-        """Adds a `version` to each exported schema reference whose subject has several versions in the cluster file.
+        """Adds a `version` number to exported schema references.
 
-        `barnabas apply` needs these numbers to register the subject's versions in order. A reference to version -1 (the
-        latest) gets the highest exported version number.
+        A reference gets one only if the cluster file has several versions of the subject that it refers to.
+        `barnabas apply` needs the numbers to register those versions in order. A reference to version -1 (the latest)
+        gets the highest exported version number.
         """
         for subject, version, content in self._references:
             if len(versions := self._versions[subject]) > 1:

@@ -20,11 +20,11 @@ from typing import Final
 from commands.cluster_file.declarations import Acls, Declarations, Subject, User
 
 DIGESTS_MAX: Final = 3500
-"""The maximum number of digests in the broker setting that records which cluster file entries have ever existed.
+"""The most cluster file entries (users, ACLs and schemas) that get their own digest in a broker's history setting.
 
-Each entry has its own digest, up to this limit. Any further entries are covered by one extra digest, which is computed
-from the whole list of entries. The extra digest is stored once every entry has existed. It stops matching when any
-entry is edited.
+A digest records that its entry has existed in the cluster. If the file has more entries than this limit, one extra
+digest stands for the rest. It is computed from the whole list of entries, so it stops matching when any entry is
+edited. It is stored only once every entry has existed.
 """
 
 
@@ -54,9 +54,10 @@ class History:
 def user_digest(name: str, user: User) -> str:
     """Returns the digest by which brokers remember that a user from the cluster file has existed.
 
-    If the user is deleted later, the stored digest keeps the node from creating the user again. The digest does not
-    cover the place where the password is stored. Suppose that it did, and that an administrator deletes the user after
-    a leak and moves the password to another file. The digest would change, and the deleted user would come back.
+    If the user is deleted later, the stored digest keeps the node from creating the user again.
+
+    The digest deliberately ignores where the password is stored. After a leak, an administrator may delete the user and
+    move the password to another file. If that move changed the digest, the node would create the deleted user again.
     """
     return _digest("user", name, user.mechanisms)
 

@@ -46,7 +46,7 @@ class SubjectPlanner:
         """The schemas that the plan adds to each subject."""
         self._referenced: set[Hashable] = set()
         self._first_levels: dict[str, str] = {}
-        """The compatibility level of each subject whose level must be set before the plan registers any schema."""
+        """The compatibility levels that the plan must set before it registers any schema, by subject."""
         # Cached, so that one plan makes each registry request only once.
         self._find = cache(registry.look_up)
         self._versions_of = cache(partial(live_versions, registry))

@@ -68,7 +68,10 @@ class BrokerUnavailableError(ClientError):
 def deletes_records(key: str, new: str, config: Config, new_policy: str) -> bool:
     """Whether changing the setting `key` to `new` can delete records of a topic whose current settings are `config`.
 
-    Returns True if `key` is a setting that can delete records, and its current value or the cleanup policy is unknown.
+    `new_policy` is the topic's cleanup.policy after the change.
+
+    `config` may lack the current value of `key` or of cleanup.policy. To be safe, the result is then True for every key
+    that can affect deletion.
     """
     if key not in _RISKY_KEYS:
         return False
@@ -91,7 +94,10 @@ def _raises_limit(key: str, new: str, config: Config) -> bool:
 
 
 def retention_part(client: Client, wanted: Declarations) -> Declarations:
-    """Returns only the retention settings in `wanted`: the cluster's defaults, and the settings of existing topics."""
+    """Returns the part of the declarations `wanted` that concerns retention.
+
+    That part has the cluster-wide retention settings, and the retention settings of the topics that already exist.
+    """
     existing = {each.name for each in all_topics(client)}
     cluster = {key: value for key, value in wanted.cluster.values.items() if _TOPIC_KEY_OF.get(key) in RETENTION_KEYS}
     part = Declarations(Settings(wanted.cluster.place, cluster))
@@ -104,10 +110,12 @@ def retention_part(client: Client, wanted: Declarations) -> Declarations:
 def _configs_that_keep_most(config: Config) -> Iterator[Config]:
     """Yields worst-case guesses at a topic's settings on a broker that cannot be asked for them.
 
-    The caller needs to know whether changing a setting would delete records. That depends on the setting's current
-    value, which may come from the broker's own defaults. For example, retention.ms=1000 deletes records if the broker's
-    default is unlimited retention. So each guess is a copy of `config` with assumed broker defaults, such as unlimited
-    retention. These are the defaults under which a change would delete the most records.
+    Whether changing a setting deletes records depends on the setting's current value. That value may be one of the
+    broker's own defaults, which are unknown here. For example, setting retention.ms=1000 deletes records if the
+    broker's default is unlimited retention.
+
+    So each guess is a copy of `config` in which the broker's defaults have the riskiest values, such as unlimited
+    retention.
     """
     own = {key for key, entry in config.items() if SOURCES.get(entry.config_source) not in ("topic", "cluster")}
     for policy in ("", "compact,delete"):

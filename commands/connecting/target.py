@@ -76,7 +76,7 @@ class Target(NamedTuple):
     def is_default_node(self) -> bool:
         """Whether the command connects to the default address of `barnabas serve`, with no client configuration.
 
-        False if a properties file is used. Also False if a profile or admin.properties exists, even an unused one.
+        False if a properties file is used. Also False if a profile or admin.properties exists but was skipped.
         """
         if self.config is not None or self.hint is not None:
             return False

@@ -1,4 +1,7 @@
-"""Shows and applies the plan of `barnabas keep-history` (`fsck/history/`), while it holds the directories' locks."""
+"""Shows and applies the plan of `barnabas keep-history`, which `fsck/history/` makes.
+
+The node's log directories are locked meanwhile.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Handles the command line for the package file and `barnabas-rollback`. Both run `barnabas package-installer`."""
+"""The command line of `barnabas package-installer`.
+
+Two scripts run this command: the self-extracting package `barnabas-VERSION.run`, and `barnabas-rollback`.
+"""
 
 from __future__ import annotations
 

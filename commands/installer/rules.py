@@ -52,7 +52,9 @@ class FileEdit(Struct, frozen=True):
 
 class Phase(Enum):
     PREPARED = "prepared"
-    """The upgrade is recorded, but links, files and services are still those of the previous release."""
+    """The upgrade has been recorded on disk, but nothing has been switched yet. Links, files and services still belong
+    to the previous release.
+    """
     SWITCHING = "switching"
     """The switch between releases has begun. Each link, file and service may belong to the old release or to the new
     one.
@@ -98,8 +100,8 @@ class Action(Enum):
     RESTART_WATCHER = auto()
     """Restarts the watcher (`doctor --watch`).
 
-    This step comes after the node's restart. At startup, the watcher of release 0.4.0 immediately reports every problem
-    that it finds, so it would report the restarting node as down.
+    This step comes after the node's restart, because the watcher of release 0.4.0 reports every problem immediately at
+    startup. In the opposite order, it would report the restarting node as down.
     """
     FINISH = auto()
 

@@ -111,8 +111,9 @@ def check_nothing_else_is_deleted(paths: Iterable[Path], kept: Mapping[str, str]
 
 
 def remove_program(releases: Releases, paths: Sequence[Path]) -> None:
-    """Deletes the program's paths, and then the installation's folders if they are empty. Afterwards this process
-    cannot import any more modules.
+    """Deletes the program's paths, and then the installation's folders if they are empty.
+
+    This process runs from the deleted files, so it cannot import any more modules afterwards.
     """
     for each in paths:
         releases.remove(each)

@@ -1,4 +1,4 @@
-"""`kafka-consumer-groups --describe`: offsets and lag, members, or the state of groups, a table for each group."""
+"""Prints the tables of `kafka-consumer-groups --describe`, which show a group's offsets and lag, members or state."""
 
 from __future__ import annotations
 

@@ -268,8 +268,8 @@ def _load_configs(options: argparse.Namespace) -> list[NodeConfig]:
 
 
 def _has_default_address(options: argparse.Namespace, config: NodeConfig) -> bool:
-    """Whether the node uses the built-in default listeners. Such a node listens only on loopback, and --port
-    applies.
+    """Whether the node uses the built-in default listeners. Such a node listens only on loopback, and the option --port
+    can change its port.
     """
     from config.checks import BUILT_IN
 

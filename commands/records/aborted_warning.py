@@ -1,4 +1,7 @@
-"""Warns, once for each topic, when a read_uncommitted output can contain aborted records."""
+"""Warns that the printed records may include aborted ones, if a command reads with read_uncommitted.
+
+The warning appears once for each topic.
+"""
 
 from __future__ import annotations
 

@@ -250,9 +250,9 @@ def null_of(type_: FieldType) -> Any:
 
 
 def _is_json_for(text: str, type_: FieldType) -> bool:
-    """Whether a cell should be parsed as JSON instead of taken as a string.
+    """Whether a CSV cell should be parsed as JSON instead of taken as a string.
 
-    A cell can be JSON only if its field is a union or has no type.
+    This can be true only if the type of the cell's field (`type_`) is a union, or allows any value.
     """
     if type_.kind not in (Kind.UNION, Kind.ANY):
         return False

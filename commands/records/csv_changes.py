@@ -33,9 +33,10 @@ class ChangeDetector:
         self._parser = CellParser(lambda _: (), ",", decimal_mark=".")
         self._warned: set[str] = set()
         self._common_fields: dict[int, tuple[FieldType | None, set[str]]] = {}
-        """Holds a pair for each schema seen so far: (its parsed type, the field names common to all its records).
+        """For each schema seen so far, a pair: the schema's parsed type, and the names of the fields that every record
+        with this schema had.
 
-        The dictionary's key is `id()` of the `FieldType` object.
+        The dictionary's key is `id()` of the parsed type.
         """
         self._has_tombstones = self._has_empty_values = False
 

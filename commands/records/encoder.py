@@ -89,10 +89,10 @@ class RecordEncoder:
             self.value = _encoder(options, registry, "value", *value) if any(value) or options.encode else None
 
     def encoded(self, records: Iterable[ProducerRecord]) -> Iterator[ProducerRecord]:
-        """Yields the records with keys and values encoded by their schemas. Blank lines are skipped, and nulls are
-        kept.
+        """Yields the records with their keys and values encoded by the schemas.
 
-        Raises ClientError at the first record that does not match its schema.
+        A null key or value stays null. If values have a schema, a record from a blank input line is skipped. Raises
+        ClientError at the first record that does not match its schema.
         """
         for number, record in enumerate(records, 1):
             if number == 1 and record.topic is not None:

@@ -22,7 +22,11 @@ _FIELDS: Final = msgspec.json.Decoder(dict[str, msgspec.Raw])
 
 
 class JsonValues:
-    """Iterates over the JSON values in a text, each with its line number. The first line determines the layout."""
+    """Iterates over the JSON values in a text, each with its line number.
+
+    The text may have one value per line, one array of values, or values that span several lines. The start of the text
+    determines which layout applies.
+    """
 
     def __init__(self, lines: Iterable[bytes]) -> None:
         self._lines = ((number, line) for number, line in enumerate(lines, 1) if line.strip())

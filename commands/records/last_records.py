@@ -97,8 +97,9 @@ class LastRecords:
         self._is_full_scan = is_full_scan
         self._ends: Offsets = {}
         self._unconfirmed: dict[TopicPartition, int] = {}
-        """For each partition whose start offset had to be guessed, the number of wanted records that have not arrived
-        yet.
+        """How many of the wanted records have not arrived yet, by partition.
+
+        Only partitions whose start offset was guessed are tracked, because only these may yield too few records.
         """
         self._cause = (
             "transactions or compaction have left offsets without a record, and the search has reached its limit. "

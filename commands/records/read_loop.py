@@ -30,8 +30,9 @@ KEPT_BYTES: Final = 48 << 20
 
 
 class ReadLoop:
-    """The base class of the loops that poll and print records until a signal or a limit. Subclasses add stop
-    conditions.
+    """The base class of the loops that poll and print records.
+
+    A loop runs until a signal arrives or a limit is reached. Subclasses add more stop conditions.
     """
 
     def __init__(

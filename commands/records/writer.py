@@ -19,8 +19,9 @@ from protocol.errors import ErrorCode
 SLICE_S: Final = 0.2
 """The longest time that one wait for deliveries may block inside librdkafka. Ctrl-C is not noticed during that time."""
 EXPLAIN_AFTER_WAITS: Final = 5
-"""How many times an interrupted command waits `SLICE_S` for pending records before it prints why it is still
-running.
+"""The delay after which an interrupted command prints why it is still running: it has records to deliver.
+
+The delay is counted in waits of `SLICE_S` seconds.
 """
 ROOM_POLL_S: Final = 0.01
 RECORD_OVERHEAD_BYTES: Final = 10

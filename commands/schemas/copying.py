@@ -77,8 +77,8 @@ class SchemaCopy:
         will_be_live = self._destination.live.union(self.imports)
         self.deletions = [key for key in reversed(order) if key in will_be_live and key not in self.source.live]
         self.settings = self._changed_settings()
-        """The settings to change in the destination, by subject or context. The key None stands for the whole
-        registry.
+        """The settings to change in the destination registry, by subject or context. The key None stands for the
+        default context.
         """
         self.modes = destination.map_by_key(lambda subject: destination.mode(subject) or "", self.source.subjects)
         self.conflicts = [*self._version_conflicts(), *self._unusable_schemas(), *self._read_only_subjects()]

@@ -33,7 +33,9 @@ from storage.backup.envelope import read_secret_id
 from storage.remote.errors import ObjectNotFoundError
 
 MOVES_MAX: Final = 16
-"""The most "backup has moved" markers to follow in a row, when each one leads to a store with another marker."""
+"""The most backup moves to follow. If a backup has moved several times, each "backup has moved" marker leads to a store
+with the next marker.
+"""
 
 
 def read_marker(installation: Installation, key: ClusterKey) -> str | None:

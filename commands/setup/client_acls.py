@@ -53,8 +53,9 @@ class RequestedAccess(NamedTuple):
     False if that prefix is already in use.
     """
     updates_folder: bool = False
-    """Whether `--update-settings` is updating a client that an older release created without ACLs for dead letter
-    topics.
+    """Whether `--update-settings` is updating a client's settings folder that an older release wrote.
+
+    Older releases gave a client no ACL for its dead letter topics, so the update may add that ACL.
     """
 
 
@@ -91,8 +92,10 @@ def choose_rules(name: str, present: Set[Rule], requested: RequestedAccess, *, i
 def find_schema_denials(acls: Mapping[Pattern, Iterable[Entry]], name: str, rules: Set[Rule]) -> dict[str, set[Rule]]:
     """Returns the deny ACLs that keep the user `name` from registering schemas.
 
-    Such an ACL may name that user or all users. So the result's keys are `name` and the wildcard `*`. A key without
-    such ACLs is left out. `rules` are the ACLs of the user `name`, and the wildcard's ACLs are looked up in `acls`.
+    The ACLs are grouped by the user that they name, which is either `name` or the wildcard `*`. The result has no empty
+    groups.
+
+    `rules` are the ACLs of the user `name`. The wildcard's ACLs are looked up in `acls`.
     """
     by_user = {name: rules, WILDCARD: find_rules(acls, WILDCARD)}
     return {user: found for user, own in by_user.items() if (found := set(filter(_denies_registering, own)))}

@@ -70,7 +70,10 @@ class ClusterKey(msgspec.Struct, frozen=True, kw_only=True):
     hosts.
     """
     settings_revision: int = 0
-    """The highest value in `revisions`. Releases up to 0.6.0 know only this field, and increment it for each change."""
+    """A single revision number for the whole cluster key: the highest value in `revisions`.
+
+    Releases up to 0.6.0 do not know `revisions`. They increment this number for each change instead.
+    """
     revisions: dict[str, int] = {}
     """For each part of the cluster key, such as the CA or the backup, a number that grows whenever that part changes.
 

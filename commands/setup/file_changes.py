@@ -1,6 +1,6 @@
-"""Plans changes to generated files that users may have edited.
+"""Plans changes to generated configuration files, which users may have edited.
 
-Only the keys that are listed in the printed plan are changed.
+In an existing settings file, a command changes only the keys that its printed plan lists.
 """
 
 from __future__ import annotations

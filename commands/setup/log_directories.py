@@ -1,5 +1,6 @@
-"""Checks which of a node's log directories are formatted. An empty directory may be the mount point of a volume that is
-not mounted.
+"""Checks which of a node's log directories are formatted.
+
+An empty directory is not always safe to format, because it may be the mount point of a disk that is not mounted.
 """
 
 from __future__ import annotations
@@ -30,7 +31,8 @@ class LogDirectories(NamedTuple):
 def list_directories(installation: Installation, node: NodeSpec) -> list[Path]:
     """Returns the node's log directories, beginning with the metadata directory.
 
-    The metadata directory is always `node.data`, even if server.properties names another one.
+    The first item is always `node.data`. If server.properties names a different metadata directory, `node.data`
+    replaces that directory in the list.
     """
     if not installation.is_set_up:
         return [node.data]
@@ -85,8 +87,8 @@ def has_partitions(directory: Path) -> bool:
 def ask_about_empty(plan: Plan, directories: LogDirectories) -> None:
     """Makes the plan ask for confirmation before it formats an empty log directory, whose disk may just be unmounted.
 
-    The user is not asked if the node has only one log directory. The user has then run the command in order to format
-    exactly that directory.
+    There is no question if the node has only one log directory, because formatting that directory is then the very
+    purpose of the command.
     """
     if directories.unformatted and len(directories.formatted) + len(directories.unformatted) > 1:
         plan.ask(

@@ -77,9 +77,11 @@ class WantedFiles(NamedTuple):
         return self._replace(settings={**self.settings, **settings})
 
     def with_new_defaults(self, installation: Installation) -> WantedFiles:
-        """Returns a copy that also applies this release's new defaults to existing files.
+        """Returns a copy of these options with `is_upgrade` set, so that existing files get this release's new
+        defaults.
 
-        An existing REST proxy stays on plain HTTP despite the new HTTPS default, because its clients have the old URL.
+        HTTPS for the REST proxy is an exception. An existing proxy stays on plain HTTP, because its clients have the
+        old URL.
         """
         wanted = self._replace(is_upgrade=True)
         config = load_config(installation) if installation.is_set_up else None
@@ -152,8 +154,9 @@ class NodeSetup:
                 self.plan.add(f"Create the system user {SERVICE_USER}", lambda: create_service_user(user_id))
 
     def plan_backup_move(self, known: Sequence[ClusterKey]) -> None:
-        """Plans to write a "backup has moved" marker into each earlier backup whose URL is in one of the `known`
-        cluster keys.
+        """Plans to write a "backup has moved" marker into each backup that the cluster used in the past.
+
+        Those backups are found through the URLs in the `known` cluster keys.
         """
         if left := backup_moves.list_left_backups(self.installation, self.key, known):
             urls = ", ".join(str(each.backup_url) for each in left)

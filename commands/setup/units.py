@@ -63,8 +63,9 @@ def create_service_user(user_id: int) -> None:
 
 
 def plan_units(installation: Installation, old_data: Path, data: Path, *, is_upgrade: bool) -> list[FileChange]:
-    """Plans the systemd units of the node and the watcher. The user's edits are kept, and a hand-written unit is
-    untouched.
+    """Plans to write or update the systemd units of the node and the watcher (`doctor --watch`).
+
+    The user's edits to a generated unit are kept. A unit that the user has written from scratch is never changed.
     """
     changes = []
     for name in _TEMPLATES:

@@ -26,8 +26,10 @@ _SERIALS: Final = range(1, 800)
 """The possible serial numbers of a cluster key. The serial number grows with each `replace-key`.
 
 The setup commands store the serial number in the cluster. To do so, they set the built-in users' SCRAM iteration count
-to GENERATED_ITERATIONS plus that number. If a user sets such a password by hand, the count is typically 5000 or 8192.
-Subtracting GENERATED_ITERATIONS then gives a number outside this range, which is ignored.
+to GENERATED_ITERATIONS plus the serial number.
+
+If an administrator changes a built-in user's password by hand, the count is typically 5000 or 8192. That count would
+mean a serial number outside this range, so it is ignored.
 """
 BUILT_IN_USERS: Final = (ADMIN_USER, REGISTRY_USER)
 SCHEMAS: Final = Pattern(ResourceType.TOPIC, SCHEMAS_TOPIC, PatternType.LITERAL)

@@ -53,8 +53,10 @@ def find_promotion(writer: FieldType, reader: FieldType, language: str) -> Conve
 
 
 def _time_text(number: int, type_: FieldType) -> str:
-    """Formats an Avro integer as a date or time, for a field that has gained a logical type in a later schema
-    version.
+    """Formats an integer as a date, a time or a timestamp, according to `type_`.
+
+    This is needed for an Avro field that was written as a plain integer, but has a logical type such as `date` in a
+    newer schema version.
     """
     seconds, fraction = (number * 86_400, 0) if type_.kind is Kind.DATE else divmod(number, 10 ** (type_.scale or 0))
     try:

@@ -69,7 +69,8 @@ def _describe(type_: FieldType) -> str:
 def _is_used(usage: FieldUsage, *names: str) -> bool:
     """Whether the query may use the field that `usage` describes.
 
-    If `names` are given, checks the nested fields with these names instead, and returns True if any may be used.
+    With `names`, the question is about that field's children instead: whether the query may use any child field with
+    one of these names.
     """
     if not names and not usage.path:
         return usage.query.has_all or bool(usage.query.names)

@@ -1,6 +1,7 @@
 """Loads the local CSV and JSON files that a query names, with the same parsers as `barnabas produce`.
 
-Warns if DuckDB reads a file itself and guesses its column types.
+A file that these parsers do not load is read by DuckDB's own reader. If that reader has to guess the column types, the
+user gets a warning.
 """
 
 from __future__ import annotations

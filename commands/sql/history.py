@@ -62,7 +62,10 @@ class Default(NamedTuple):
 
 
 class UnionNames(NamedTuple):
-    """The kinds, labels and field names of a union's branches, in one schema version and all later ones."""
+    """A summary of a union's branches: their kinds, their labels, and the names of their fields.
+
+    The summary covers one schema version and all newer versions.
+    """
 
     kinds: frozenset[Kind]
     labels: Spellings
@@ -134,8 +137,11 @@ class History:
 
     @_summary
     def until_rename(self, later: History | None) -> History:
-        """A copy of this field's history that ends before the first newer schema version in which the field has another
-        name."""
+        """A copy of this field's history that stops where the field was renamed.
+
+        For example, the field is called `a` in schema versions 1 and 2, and `b` in version 3. For version 1, the copy
+        then covers versions 1 and 2.
+        """
         return History(self.type, later if later and later.name == self.name else None, self.name)
 
 
@@ -148,8 +154,8 @@ class RecordFields:
         self.histories: dict[int, History] = {}
         """The history of each field's type, by field id. The fields of the newest schema version come first.
 
-        Schema versions are added from newest to oldest. Each `History` is the field's entry for the oldest version
-        added so far that has the field.
+        Each history starts at the oldest schema version in which the field has been seen so far. Versions are added
+        from newest to oldest.
         """
         self.own: dict[int, History] = {}
         """The histories of the fields that exist in the oldest schema version added so far, by field id."""
@@ -212,11 +218,10 @@ class RecordFields:
 
 
 class _Reader(NamedTuple):
-    """A branch of a union in a newer schema version, as a candidate for reading the values of an older version's
-    branch.
+    """A union branch that may be able to read the values of a branch from an older schema version.
 
-    If there are several candidates, the smallest tuple wins: the nearest version, then the best kind of match (`rank`),
-    then the first position in the union.
+    If several branches can read the values, they are compared as tuples, and the smallest wins. So the nearest schema
+    version is preferred, then the best kind of match (`rank`), and then the first position in the union.
     """
 
     version: int
@@ -226,7 +231,11 @@ class _Reader(NamedTuple):
 
 
 class UnionBranches:
-    """The branches of a union in one schema version, with an index of the union's branches in all later versions."""
+    """The branches of a union in one schema version (`own`).
+
+    The object also indexes the union's branches in this and all newer versions. `add_older` uses that index to link an
+    older version's branches to newer ones.
+    """
 
     def __init__(self) -> None:
         self.own: dict[str, History] = {}

@@ -80,9 +80,10 @@ class _Comparisons:
 
 
 def _find_compared(node: Node) -> Iterator[list[Node]]:
-    """Yields each comparison in a syntax tree node as a list: one expression, then the expressions it is compared with.
+    """Yields each comparison in a syntax tree node as a list. For example, `a in (b, c)` gives [a, b, c].
 
-    Substring searches are left out, because they match whether or not a key has quotes.
+    The caller looks for comparisons that fail because a record key has JSON quotes. Substring searches such as
+    `like '%abc%'` are left out, because quotes around the key do not affect them.
     """
     if node.get("setop_type") in ("EXCEPT", "INTERSECT") or node.get("setop_all") is False:
         yield from map(list, zip(*(each["select_list"] for each in selects_of(node)), strict=False))

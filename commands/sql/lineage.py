@@ -36,8 +36,9 @@ class Access(NamedTuple):
     table: str
     """The name of the table, in lower case."""
     steps: tuple[str, ...]
-    """The column, then the nested field names as the query spells them. SUBSCRIPT and ELEMENT stand for unnamed
-    parts.
+    """The path of the access: the column's name, and then the names of nested fields, spelled as in the query.
+
+    A step without a name, such as a step into an array's element, is the placeholder SUBSCRIPT or ELEMENT.
     """
     is_json: bool = False
     """Whether the query treats the value as JSON."""
@@ -184,10 +185,10 @@ def _is_lambda_of(node: Node, variable: str) -> bool:
 
 
 def _apply(node: Node, first: set[Access], others: list[Node]) -> set[Access]:
-    """Returns the columns and nested fields whose values a function call or operator returns.
+    """Determines from which columns and nested fields the result of a function call or operator is taken.
 
     `first` has the columns and fields that supply the first argument, and `others` are the remaining arguments. For
-    example, for `a->'b'`, `first` is the column `a`, and the result is the field `a.b`.
+    example, for `a->'b'`, `first` is the column `a`, and the function returns the field `a.b`.
     """
     text = literal_of(others[0]) if others else ""
     step = text if text and others[0]["literal"]["kind"] == "STRING" else ELEMENT

@@ -114,8 +114,9 @@ def _quote_non_finite(found: re.Match[str]) -> str:
 
 
 def _guard_formulas(file: Path, formulas: FormulaGuard) -> Iterator[str]:
-    """Yields the rows of a CSV file that DuckDB has written. A cell that a spreadsheet would run as a formula is
-    escaped, or causes a warning.
+    """Yields the rows of a CSV file that DuckDB has written, after checking each cell for a spreadsheet formula.
+
+    With --escape-formulas, formulas are escaped. Otherwise they stay, and the user gets a warning.
     """
 
     def guard(found: re.Match[Any]) -> str:

@@ -26,10 +26,10 @@ _INTERVAL: Final = FieldType(Kind.DURATION, scale=3)
 class Branch(NamedTuple):
     resolution: Resolution
     named: dict[str, Resolution]
-    """The conversions for this union branch, by each name under which the query selects it.
+    """The conversions for the places where the query selects this union branch by name, keyed by that name.
 
-    For example, if the query has `u.Sold` for the union field `u`, the key is `Sold`. That conversion produces the
-    value of the field `Sold` in the struct `u`.
+    For example, a query with `u.Sold` selects the branch `Sold` of the union `u`. The query then sees `u` as a struct
+    with a field `Sold`, and `named["Sold"]` produces that field's value.
     """
 
 
@@ -83,8 +83,8 @@ class Resolution:
     def branches(self) -> dict[str, Branch]:
         """The conversion for each branch of the union, by the branch's label in the writer's schema.
 
-        The newest schema version may have added branches. The result includes them if the query sees the union as a
-        struct or as the table's columns.
+        If the query sees the union as a struct or as the table's columns, the result has more entries: one for each
+        branch that was added in the newest schema version.
         """
         found = {label: self._branch(each) for label, each in self._history.branches.own.items()}
         if self.layout and (self.layout.is_struct or not self.path):

@@ -70,6 +70,9 @@ def choose_number_type(types: set[str], path: FieldPath, counter: FieldCounter) 
 def infer_text_type(path: FieldPath, counter: FieldCounter, *, is_cell: bool) -> str:
     """Infers an SQL type, such as DATE or BIGINT, for a text field of a local file.
 
+    A CSV cell (`is_cell`) can become a number, a boolean, a date or a time. A JSON string can become only a date or a
+    time.
+
     A type is chosen only for unambiguous text. For example, `NO` does not count as a boolean, nor `007` as a number.
     """
     forms = _CELL_FORMS if is_cell else _TIME_FORMS

@@ -30,12 +30,12 @@ DEPTH_MAX: Final = 16
 _RECURSION_DEPTH: Final = 8
 
 SMALL: Final = "INT8"
-"""The label of the number type for integers that are small enough for a DOUBLE to hold exactly."""
+"""The entry in `Shape.number_types` that stands for small integers, up to 2**53. A DOUBLE holds these exactly."""
 BIGINT: Final = "BIGINT"
 WIDE: Final = "DECIMAL(38,0)"
 DOUBLE: Final = "DOUBLE"
 HUGE: Final = "HUGE"
-"""The label of the number type for values that may have more than 38 digits."""
+"""The entry in `Shape.number_types` that stands for numbers with possibly more than 38 digits."""
 TEXT: Final = "VARCHAR"
 _INTEGERS: Final = {
     SMALL: Annotated[int, msgspec.Meta(ge=-(2**53), le=2**53)],
@@ -99,9 +99,15 @@ class Shape:
     is_opaque: bool = False
     """Whether the field stays JSON, without its content being inspected."""
     counts_from_zero: bool = False
-    """Whether the field is an array that stays JSON, so that the query's subscripts for it count from 0."""
+    """Whether the field is an array that is kept as JSON, rather than converted to an SQL list.
+
+    In a query, `x[0]` is then the array's first element. In an SQL list, the first element would be `x[1]`.
+    """
     has_unused_default: bool = False
-    """Whether a JSON Schema has a default for the field. No reader applies such a default."""
+    """Whether a JSON Schema declares a default value for the field.
+
+    That default is never applied: if a record lacks the field, the query sees NULL.
+    """
 
     def get_field(self, name: str, usage: Usage, depth: int) -> Shape | None:
         """Returns the shape of a nested field, adding the field if it is new. Returns None if the field is new, and the
@@ -250,9 +256,9 @@ def _is_unnamed_recursion(field_: Resolution, usage: Usage, depth: int) -> bool:
 
 
 def _is_recursive(record: FieldType) -> bool:
-    """Whether a record type is too large to expand into columns: it is nested too deeply, or has too many fields.
+    """Whether a record type is recursive, or is otherwise too large to expand into columns.
 
-    Every recursive type counts as nested too deeply.
+    A type is too large if it is nested too deeply, or has too many fields at one level of nesting.
     """
     level = [record]
     for _ in range(_RECURSION_DEPTH):

@@ -119,9 +119,10 @@ class Query:
 
     @cached_property
     def has_plain_limit(self) -> bool:
-        """Whether the query has a LIMIT on a single table, so that loading may stop once there are enough rows.
+        """Whether the query reads a single table and has a LIMIT, so that loading may stop once there are enough rows.
 
-        False if the query has ordering, grouping, DISTINCT, windows or sampling, or reads a `latest` view.
+        False if the query has ordering, grouping, DISTINCT, windows or sampling. Also False if it reads the view
+        `latest.TOPIC`.
         """
         select = self._root
         return (
@@ -149,8 +150,10 @@ class Query:
         return int(self._db.execute("select count(*) from query(?)", [text]).fetchall()[0][0])
 
     def _evaluate(self, expressions: list[Node], cast: str) -> list[int]:
-        """Evaluates constant expressions to integers, using the SQL template `cast`. The list is empty if any
-        expression is not constant.
+        """Evaluates constant SQL expressions, and returns their values as integers.
+
+        `cast` is the SQL that converts an expression to an integer, such as `({})::bigint`. Returns an empty list if
+        any expression is not constant, fails or is NULL.
         """
         if any(each.get("class") == "SUBQUERY" or each.get("function_name") == "random" for each in walk(expressions)):
             return []

@@ -113,10 +113,11 @@ class TopicTable(Table):
             )
 
     def _count_missed_tombstones(self) -> int:
-        """Counts the deleted keys that still have an earlier record which compaction will not remove.
+        """Counts the deleted keys for which an earlier record will survive compaction.
 
-        A key is deleted if its latest record is a tombstone. Compaction compares key bytes within one partition. So it
-        misses the earlier record if the tombstone is in another partition or encodes the key differently.
+        A key is deleted if its latest record is a tombstone. Compaction normally removes the key's earlier records. But
+        it compares only the keys' bytes, and only within one partition. So an earlier record survives if it is in
+        another partition than the tombstone, or if it encodes the key differently.
         """
         query = f"""select count(*) from (
             select 1 from (

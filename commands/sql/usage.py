@@ -29,22 +29,29 @@ class Usage:
     """Whether the query may use every column, as `*` does."""
     names: set[str] = field(default_factory=set)
     whole: set[str] = field(default_factory=set)
-    """The names that end a column reference, such as `city` in `customer.city`."""
+    """The last name of each column reference in the query, such as `city` in `customer.city`. The query uses the whole
+    value of such a column or field.
+    """
     prefixes: set[str] = field(default_factory=set)
     """The names that come before a dot in a column reference, such as `customer` in `customer.city`."""
     steps: set[tuple[str, str]] = field(default_factory=set)
     """The pairs of adjacent names in column references, such as (`customer`, `city`) in `customer.city`."""
     sorted: set[str] = field(default_factory=set)
-    """Names whose values are sorted, or compared by size, without a cast. `*` stands for all."""
+    """The names of the columns and fields that the query sorts, or compares with an operator such as `<`, without
+    casting them first. `*` stands for all columns.
+    """
     matched: set[str] = field(default_factory=set)
-    """Names whose values are compared for equality, or used as text, without a cast."""
+    """The names of the columns and fields that the query compares for equality, or uses as text, without casting them
+    first.
+    """
     spellings: set[str] = field(default_factory=set)
     """The column and field names in the letter case in which the query writes them."""
     accesses: set[Access] = field(default_factory=set)
-    """The paths from columns to the nested fields that the query uses."""
+    """The columns and nested fields that the query uses, each as a path such as `customer.city`."""
     has_typed_unions: bool = True
-    """Whether unions and recursive values get SQL types. False for a query that is valid only if they are plain
-    JSON.
+    """Whether unions and recursive records are converted to SQL types.
+
+    If False, they stay plain JSON. That is the fallback for a query that fails with the SQL types.
     """
 
     def uses(self, path: Sequence[str]) -> bool:
@@ -83,8 +90,9 @@ class FieldUsage(NamedTuple):
 
     @property
     def is_json(self) -> bool:
-        """Whether the query needs the field as JSON. This is also true if the query casts the field, because casting a
-        struct to text would not give JSON.
+        """Whether the query needs the field as JSON rather than as a struct.
+
+        A cast of the field counts as needing JSON, because casting a struct to text would not give JSON.
         """
         is_cast = any(each.is_cast and not each.steps for each in self.accesses)
         return is_cast or not self.query.has_typed_unions or any(each.is_json for each in self.accesses)

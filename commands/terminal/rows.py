@@ -141,8 +141,11 @@ def _print_lines(rows: Iterable[Row], form: OutputFormat) -> None:
 
 
 def fill_template(template: str, row: Row) -> str:
-    """Fills the template with a row's values; \\t and \\n are a tab and a newline. An unknown key is left in place, so
-    that the mistake is visible."""
+    """Fills a template such as `{name}` with a row's values.
+
+    In the template, a backslash followed by `t` or `n` stands for a tab or a newline. An unknown key is left in place,
+    so that the mistake is visible.
+    """
 
     def value(match: re.Match[str]) -> str:
         if match[0] in _ESCAPES:

@@ -120,12 +120,14 @@ class LeaderEpochCheck:
             self._report_batch(self._suspect)
 
     def _judge(self, suspect: _EpochSample, *, is_alone: bool) -> None:
-        """Reports either a batch (`suspect`) or the leader epoch checkpoint as damaged, because the two disagree about
-        the batch's epoch.
+        """Reports that a batch (`suspect`) and the leader epoch checkpoint disagree about the batch's epoch.
 
-        The batch is reported if its epoch is lower than the previous batch's epoch. It is also reported with
-        `is_alone`, which means that the next batch agrees with the checkpoint again. Otherwise the checkpoint is
-        reported.
+        The finding blames the batch in two cases:
+
+        - The batch's epoch is lower than the previous batch's epoch.
+        - `is_alone` is set, which means that the next batch agrees with the checkpoint again.
+
+        Otherwise the finding blames the checkpoint.
         """
         if is_alone or suspect.epoch < self._epoch:
             self._report_batch(suspect)

@@ -122,8 +122,8 @@ class TimeIndexCheck:
         self.is_torn = False
         """Whether the start of the time index was probably never written to disk.
 
-        Unwritten bytes read as zeros, which gives an entry with the timestamp 0. So this flag is set if the index's
-        first timestamp is older than the largest timestamp in the segment's first batch.
+        Unwritten bytes read as zeros, which gives a first entry with the timestamp 0. A correct first entry is never
+        older than the largest timestamp in the segment's first batch. So this flag is set if the first entry is older.
         """
         self._slot = 0
         self._newest = NO_TIMESTAMP

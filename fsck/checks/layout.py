@@ -24,7 +24,11 @@ _MEANINGS: Final = {
 class SegmentFiles(NamedTuple):
     base_offset: int
     names: dict[str, str]
-    """The segment's file names by suffix. After a finished compaction the names may still end with `.swap`."""
+    """The segment's file names, by suffix such as `.log`.
+
+    A name may have an extra `.swap` at its end, if the node stopped before it had renamed the output of a finished
+    compaction.
+    """
 
     @property
     def is_whole(self) -> bool:

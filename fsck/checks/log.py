@@ -305,7 +305,7 @@ class LogCheck:
             self._check_seam(segment, following)
 
     def _is_synced(self, offset: int) -> bool:
-        """Whether this offset was synced, to disk, so that no crash can have lost its record."""
+        """Whether the record at this offset was synced to disk, so that a crash cannot have lost it."""
         return self._state.is_clean or offset < self._state.recovery_point
 
     def _check_end(self) -> None:

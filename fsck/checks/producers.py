@@ -37,7 +37,9 @@ class ProducerCheck:
         """The offset at which the current replay of batches began."""
         self._is_start_known = first_offset == 0
         self._is_whole = True
-        """Whether no offset has been missing since the current replay of batches began."""
+        """Whether the replayed batches have no gap in their offsets. Becomes True again when the replay starts
+        over from a producer snapshot.
+        """
         self._has_gaps = False
         """Whether any offset has been missing in the log so far."""
         self._next_offset = first_offset
@@ -46,7 +48,7 @@ class ProducerCheck:
         self._aborted: list[AbortedTransaction] = []
         self._needless: list[AbortedTransaction] = []
         self._with_records: set[int] = set()
-        """The producers whose open transaction still has a record in the log."""
+        """The ids of the producers that have an open transaction, with at least one of its records still in the log."""
 
     def _new_state(self) -> ProducerState:
         return ProducerState(cast("Files", self._files), self._directory, is_new=True)

@@ -67,7 +67,7 @@ class KeepPlan(NamedTuple):
     image: MetadataImage
     snapshot_id: OffsetAndEpoch
     lagging: list[TopicPartition]
-    """The partitions in which the replica that `keep-history` keeps was out of sync, and so may lack records."""
+    """The partitions that may lose records, because `keep-history` keeps a replica that was out of sync."""
     elsewhere: list[TopicPartition]
     """The partitions that have no replica on the nodes whose data the user chose to keep with `keep-history`."""
     side: Sequence[int]
@@ -150,7 +150,8 @@ def _read_election_epoch(files: Files, folder: str) -> int:
 def is_complete(metadata: SalvagedMetadata, lost_end: OffsetAndEpoch | None) -> bool:
     """Whether the metadata log has lost no records.
 
-    A partly written last batch does not count as a loss, because any disk snapshot may contain one.
+    A partly written last batch does not count as a loss. The node may have been reverted to a snapshot of its disk, and
+    any such snapshot can catch a write halfway.
     """
     if metadata.is_beginning_lost or metadata.left_out or metadata.lacks_committed_end:
         return False
@@ -200,10 +201,10 @@ def _check_can_import(facts: NodeFacts, side: Sequence[int], imported: HistoryEx
 
 
 def _rank_node(facts: NodeFacts) -> int:
-    """Returns a number that distinguishes this node from the other nodes in its metadata.
+    """Returns this node's position in a list of all the nodes that its metadata log knows. The number is unique to the
+    node.
 
-    The number is the node's position in a list of all nodes: first the voters, and then the other brokers, each sorted
-    by id.
+    The list has the voters first, and then the other brokers. Both parts are sorted by id.
     """
     others = {facts.node_id, *facts.image.cluster.brokers} - set(facts.voter_ids)
     return [*sorted(facts.voter_ids), *sorted(others)].index(facts.node_id)

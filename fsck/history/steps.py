@@ -137,8 +137,8 @@ def _encode_snapshot(facts: NodeFacts, plan: KeepPlan, now_ms: int) -> bytes:
 def _write_snapshot(files: Files, log_dir: str, snapshot_id: OffsetAndEpoch, content: bytes) -> None:
     """Writes a metadata snapshot atomically.
 
-    At the node's next start, the metadata log begins at the snapshot's end. The same happens after a snapshot is
-    fetched from the leader.
+    At its next start, the node restarts its metadata log at the snapshot's end offset, just as if it had fetched the
+    snapshot from the leader.
     """
     raw = SnapshotFileWriter(files, f"{log_dir}/{DIRECTORY_NAME}", snapshot_id)
     raw.append(content)

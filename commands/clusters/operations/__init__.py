@@ -145,7 +145,10 @@ def _add_controllers(actions: Actions) -> None:
 
 
 def _run(options: argparse.Namespace) -> int:
-    """Imports and runs the chosen action. The other actions are not imported, because probes call `health` often."""
+    """Imports and runs the chosen action.
+
+    The other actions are not imported. This keeps startup fast for `cluster health`, which health probes run often.
+    """
     match options.action:
         case "info":
             from commands.clusters.operations.info import run

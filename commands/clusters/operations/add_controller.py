@@ -53,8 +53,8 @@ def run(options: argparse.Namespace) -> int:
 def _local_controller(options: argparse.Namespace) -> Controller | None:
     """Returns the controller to add, as described by the server.properties given with --command-config.
 
-    Returns None if the file describes another node, or does not describe a controller with a formatted log directory.
-    The command then uses the file only to log in.
+    Returns None if the file is not a controller's, or if that controller has no formatted log directory. Also returns
+    None if the command line names a different controller. The command then uses the file only to log in.
     """
     node = None if options.command_config is None else node_file(options.command_config)
     if node is None:

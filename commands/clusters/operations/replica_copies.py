@@ -55,7 +55,7 @@ class PartitionWork(NamedTuple):
     plan: KeepPlan
     source: RecopyReply
     stores_choices: dict[int, bool]
-    """Whether each running broker supports storing which replica the user chose to keep, by broker id."""
+    """For each running broker, by id: whether it is able to store the user's choice of the replica to keep."""
     may_discard: bool
     discarded: list[int]
     """The brokers that must delete their old log before copying, because they have no room for both logs."""
@@ -121,10 +121,11 @@ def keep_side(client: Client, work: PartitionWork) -> Iterator[Row]:
 def _discard_logs(client: Client, work: PartitionWork) -> None:
     """Makes the brokers in `work.discarded` delete their logs of the partition.
 
-    This is done by removing their replicas from the partition, and then adding the replicas again. They are all removed
-    at once, rather than one by one. While any replica differs from the leader, uploads to tiered storage are paused,
-    and the leader's local log cannot shrink. A replica added back during that time would have to copy the leader's
-    whole local log, which may be too large.
+    The function removes their replicas from the partition, and then adds the replicas again.
+
+    It removes all of them at once, because uploads to tiered storage are paused while any replica differs from the
+    leader. Until the uploads resume, the leader's local log cannot shrink. If the replicas were handled one by one, the
+    first would have to copy that whole local log, which may be too large.
     """
     name, replicas = work.name, work.before.replicas
     remaining = [each for each in work.plan.order if each not in work.discarded]

@@ -82,8 +82,10 @@ class VoteRemoval:
         self.note_voters(watch_for_rejoining(self._client, self._watched))
 
     def note_voters(self, voters: Collection[int]) -> None:
-        """Records that the decommissioned nodes in `voters` have rejoined the quorum, and so no longer count as
-        removed.
+        """Records that some of the nodes being decommissioned are voters again, and so no longer count as removed.
+
+        `voters` has the nodes being decommissioned that are voters now. Those that were meant to stay voters (`kept`)
+        are ignored.
         """
         self.rejoining |= set(voters) - self.kept
         self.removed -= self.rejoining

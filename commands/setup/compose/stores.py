@@ -18,8 +18,10 @@ from commands.setup.plan import SetupError, say
 from protocol.extensions.forecast_status import EXPIRES_SOON_MS
 
 _SCRIPT_CA_NAME: Final = "Our own authority"
-"""The common name of the CAs that ops/certificates.sh creates. The key file of such a CA does not include the
-certificate.
+"""The common name of the CAs that ops/certificates.sh creates.
+
+That script does not store the CA's certificate in the CA's key file. So if the certificate is lost, it is built again
+from the key and this name.
 """
 
 

@@ -25,9 +25,10 @@ class CopyTarget(NamedTuple):
     free_bytes: int
     is_inside_source: bool = False
     is_occupied: bool = False
-    """Whether the folder to which `init --adopt` copies the data cannot be replaced by a rename.
+    """Whether the target folder has contents, or is a mount point or a link.
 
-    That is the case if the folder has contents, or is a mount point or a link.
+    `init --adopt` copies the data under a temporary name, and then renames the copy to the target. That rename cannot
+    replace such a folder.
     """
 
 

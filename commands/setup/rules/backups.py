@@ -26,7 +26,8 @@ URL_KEY: Final = "barnabas.backup.url"
 
 
 class StoreState(NamedTuple):
-    """What a backup's object store shows about whether that backup is still the current one.
+    """The facts from a backup's object store that can show that the backup is outdated: it needs another secret, or it
+    has moved.
 
     If the store cannot be read, all fields keep their defaults, because an outage does not prove that the backup is
     outdated.
@@ -34,7 +35,7 @@ class StoreState(NamedTuple):
 
     has_other_secret: bool = False
     later_urls: Sequence[str | None] = ()
-    """The URLs to which the backup has moved, according to this store's marker and the markers that follow it."""
+    """The URLs to which the backup has moved, in order, according to the "backup has moved" markers in the stores."""
 
 
 class ReportedBackup(NamedTuple):
@@ -60,8 +61,9 @@ def select_running(keys: Sequence[ClusterKey], running: Sequence[ReportedBackup]
 
     The returned keys can name different backups, if some nodes have switched to a new backup and others have not.
 
-    If no key matches, the result is a copy of the newest key, with the nodes' backup URL in place of its own. But the
-    backup at that URL may need a secret or credentials that the key lacks. In that case, raises SetupError.
+    If no key matches, the function copies the newest key, puts the nodes' backup URL into the copy, and returns only
+    that copy. It raises SetupError instead if the copy has the wrong secret for that backup. It also does so if the
+    backup is in a bucket, which may need other credentials.
     """
     if matching := [key for key in keys if any(each.matches(key) for each in running)]:
         return matching

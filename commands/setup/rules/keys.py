@@ -41,8 +41,8 @@ def is_replaced_by(key: ClusterKey, other: ClusterKey) -> bool:
 def merge_keys(base: ClusterKey, others: Sequence[ClusterKey]) -> ClusterKey:
     """Returns the cluster key `base`, updated with the newest value of each alert receiver from the keys in `others`.
 
-    The CA of `base` is kept. If a key in `others` has the same CA with a higher revision number, the result gets that
-    number.
+    The result keeps the CA of `base`. Several of the keys may have this CA, with different revision numbers. The result
+    gets the highest of these numbers.
     """
     for other in others:
         newer = {
@@ -73,11 +73,11 @@ def check_is_new(file: Path, key: ClusterKey) -> None:
 
 
 def check_can_create_key(state: HostState) -> None:
-    """Raises SetupError unless this host is fully set up, which `replace-key` needs in order to create a new cluster
+    """Raises SetupError unless this host is fully set up. `replace-key` checks this before it creates a new cluster
     key.
 
-    After `replace-key` has changed the cluster's passwords, this host's node is the first that it restarts. So that
-    node must be able to start.
+    The command changes the cluster's passwords, and then restarts this host's node before any other. So this node must
+    be able to start.
     """
     if state is not HostState.SET_UP:
         raise SetupError(

@@ -59,7 +59,8 @@ def build_new_file(generated: Mapping[str, str], carried: ClusterSettings) -> di
 def complete_old_file(present: Mapping[str, str], carried: ClusterSettings) -> dict[str, str | None]:
     """Merges a node's server.properties from before a restore (`present`) with the cluster's settings (`carried`).
 
-    The file's value normally wins. The cluster's value wins if it keeps records longer or more safely.
+    If both have a key, the file's value normally wins. For a retention or durability setting, the safer of the two
+    values wins, such as the longer retention.
     """
     return merge_settings({0: present, 1: carried})
 
@@ -93,8 +94,10 @@ def find_reserved(given: Collection[str], generated: Collection[str]) -> list[st
 def apply_given(settings: ClusterSettings, given: Mapping[str, str]) -> dict[str, str]:
     """Returns `settings` with the values from the `--settings` file (`given`) applied.
 
-    An empty value for a secret or a path removes that setting. None in `settings` marks a secret value that the cluster
-    did not reveal. Raises SetupError if `given` does not supply the value of such a secret.
+    If `given` has an empty value for a secret or a path, that setting is removed.
+
+    The cluster does not reveal secret values, so these are None in `settings`. `given` must set or remove each of them,
+    or SetupError is raised.
     """
     replaced = {each for name in given for each in (name, *alternatives(name))}
     kept = {name: value for name, value in settings.items() if name not in replaced}
