@@ -92,7 +92,7 @@ def judge(evidence: Evidence) -> Verdict:
     """
     if evidence.failure is not None:
         return evidence.failure
-    stalled = f"the next point has been in progress for {evidence.stalled_s:.0f} s; the store may be too slow"
+    stalled = f"it has not been updated for {evidence.stalled_s:.0f} s; the store may be too slow"
     problems = (
         (State.DAMAGED, evidence.check.damage or evidence.gaps),
         (State.FAILING, evidence.check.failure and f"it cannot be checked: {evidence.check.failure}"),

@@ -324,7 +324,7 @@ async def test_a_store_that_hangs_is_reported_and_delays_a_stop_only_by_its_time
     await cluster.until_backed_up()
     cluster.store.faults.latency_s = 1e6
     await cluster.create("orders")
-    assert "has been in progress" in (await cluster.until_state("failing")).reason
+    assert "has not been updated for" in (await cluster.until_state("failing")).reason
     begun_s = cluster.loop.now
     await cluster.stop(*cluster.machines)
     assert cluster.loop.now - begun_s < 22
