@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from credentials.allowed_resources import check_file
 from credentials.errors import CredentialsError
+from credentials.jwt_keys import wrap_key
 
 if TYPE_CHECKING:
     from credentials.sasl_properties import SaslProperties
@@ -61,7 +62,7 @@ def assertion_maker(sasl: SaslProperties, now_ms: Callable[[], int]) -> Callable
         if has_id:
             times["jti"] = str(uuid.uuid4())
         payload = {**template.get("payload", {}), **claims, **times}
-        return jwt.encode(payload, key, algorithm, template.get("header", {}))
+        return jwt.encode(payload, wrap_key(key, algorithm), algorithm, template.get("header", {}))
 
     return make
 

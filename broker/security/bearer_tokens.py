@@ -21,6 +21,7 @@ from broker.security.mechanisms import AuthenticationPendingError, Identity, Inv
 from credentials.allowed_resources import check_url, reader
 from credentials.errors import CredentialsError
 from credentials.issuers import issuer_context
+from credentials.jwt_keys import wrap_key
 
 if TYPE_CHECKING:
     from broker.security.sasl_config import LoginContext
@@ -159,7 +160,7 @@ class SignedTokens:
             with suppress(jwt.InvalidSignatureError, jwt.InvalidKeyError):
                 claims: dict[str, Any] = jwt.decode(
                     token,
-                    key.key,
+                    wrap_key(key.key, header["alg"]),
                     algorithms=[header["alg"]],
                     audience=self._audience or None,
                     issuer=self._issuer,

@@ -47,7 +47,7 @@ class SigningKey(NamedTuple):
     algorithm: str | None
     """The only signature algorithm that may be used with this key. None allows every algorithm for the key's type."""
     key: Any
-    """The public key, in the form that PyJWT expects."""
+    """The public key, as an object of the library `cryptography`."""
 
 
 def parse_keys(data: bytes) -> list[SigningKey]:

@@ -18,6 +18,7 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 from jwt.algorithms import RSAAlgorithm
 
 from broker.environment.environment import SystemClock
+from credentials.jwt_keys import wrap_key
 from protocol.errors import ErrorCode
 from protocol.sasl.oauthbearer import encode_bearer
 from protocol.sasl.plain import encode_plain
@@ -247,7 +248,8 @@ def test_tokens_are_not_accepted_before_the_issuers_keys_are_loaded(tmp_path: Pa
     def begin(subject: str = "alice") -> Client:
         """Sends a token after a handshake. An old client sends it without a header."""
         now_s = int(time.time())
-        token = encode_bearer(jwt.encode({"sub": subject, "iat": now_s, "exp": now_s + 60}, key, "RS256"), {})
+        claims = {"sub": subject, "iat": now_s, "exp": now_s + 60}
+        token = encode_bearer(jwt.encode(claims, wrap_key(key, "RS256"), "RS256"), {})
         client = Client(ports_of(node)["CLIENTS"])
         assert client.ask("SaslHandshake", version, mechanism="OAUTHBEARER")["error_code"] == 0
         if version == 0:

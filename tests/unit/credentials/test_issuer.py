@@ -22,6 +22,7 @@ from credentials.allowed_resources import ANSWER_BYTES_MAX, fetch
 from credentials.bearer_source import BearerSource
 from credentials.errors import AuthenticationError, CredentialsError
 from credentials.jaas import OAUTHBEARER
+from credentials.jwt_keys import wrap_key
 from credentials.outgoing import read_file
 from credentials.sasl_properties import SaslProperties
 
@@ -156,7 +157,7 @@ def test_a_token_for_a_signature(tmp_path: Path) -> None:
         assert (form["grant_type"], issuer.authorizations) == (["urn:ietf:params:oauth:grant-type:jwt-bearer"], [None])
         [assertion] = form["assertion"]
         assert jwt.get_unverified_header(assertion)["kid"] == "one"
-        claims = jwt.decode(assertion, key.public_key(), ["RS256"], options={"verify_exp": False})
+        claims = jwt.decode(assertion, wrap_key(key.public_key(), "RS256"), ["RS256"], options={"verify_exp": False})
         assert claims == {"sub": "me", "more": 1, "iat": 1000, "exp": 1300, "nbf": 940}
 
 

@@ -35,6 +35,7 @@ from confluent_kafka.admin import (  # type: ignore[attr-defined]
 from cryptography.hazmat.primitives.asymmetric import ec, rsa, x25519
 from jwt.algorithms import ECAlgorithm, RSAAlgorithm
 
+from credentials.jwt_keys import wrap_key
 from tests.support.apache_kafka import ApacheKafka
 from tests.support.certificates import Authority
 from tests.support.kafka_commands import command
@@ -115,7 +116,7 @@ class Issuer:
         self.tokens = {
             name: jwt.encode(
                 {"iss": ISSUER, "sub": "alice", "iat": now_s, "exp": now_s + 3600, **claims},
-                signing,
+                wrap_key(signing, "RS256"),
                 "RS256",
                 {} if "without the name" in name else {"kid": "signs"},
             )

@@ -18,6 +18,7 @@ from broker.security.mechanisms import AuthenticationPendingError, Identity, Inv
 from broker.security.signing_keys import COOL_DOWN_S
 from credentials.errors import CredentialsError
 from credentials.jaas import OAUTHBEARER
+from credentials.jwt_keys import wrap_key
 from credentials.sasl_properties import SaslProperties
 from tests.support.clock import ManualClock
 from tests.unit.broker.security.login_context import surroundings
@@ -61,7 +62,8 @@ class Issuer:
         now_s = self.clock.wall_ms() // 1000
         usual = {"sub": " alice ", "aud": ["kafka"], "iss": "https://issuer", "iat": now_s, "exp": now_s + 60}
         given = {name: value for name, value in (usual | claims).items() if value is not None}
-        return jwt.encode(given, key, algorithm, {} if key_id is None else {"kid": key_id})
+        wrapped = None if key is None else wrap_key(key, algorithm)
+        return jwt.encode(given, wrapped, algorithm, {} if key_id is None else {"kid": key_id})
 
     async def judge(self, token: str) -> Identity:
         """Checks a token, and once more if the keys have to be read for it."""

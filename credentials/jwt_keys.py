@@ -1,0 +1,19 @@
+"""Gives keys to PyJWT in the form that the installed version accepts."""
+
+from __future__ import annotations
+
+from typing import Any
+
+
+def wrap_key(key: Any, algorithm: str) -> Any:
+    """Returns a key of the library `cryptography` as the argument for `jwt.encode` or `jwt.decode`.
+
+    PyJWT 3 accepts only a `jwt.Key`, a class that versions before 2.16 lack. We allow those older versions too, because
+    Barnabas is often installed beside an application's own libraries.
+
+    Raises `jwt.InvalidKeyError` if PyJWT finds that the key does not fit the algorithm.
+    """
+    import jwt  # only needed for signed tokens
+
+    key_class = getattr(jwt, "Key", None)
+    return key if key_class is None else key_class.load(key, algorithm)
