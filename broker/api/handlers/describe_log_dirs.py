@@ -8,14 +8,13 @@ directories (KIP-1066). Counterpart: ReplicaManager.describeLogDirs (KIP-113).
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections import defaultdict
 from typing import Final
 
 from broker.api.handlers.context import RequestContext
-from broker.environment.time_slicing import TimeSlicer
+from broker.environment.time_slicing import TimeSlicer, slices
 from broker.replication.replica_manager import ReplicaManager
 from protocol.errors import ErrorCode
-from protocol.ids import TopicPartition
 from protocol.messages.describe_log_dirs import DescribeLogDirsRequest, DescribeLogDirsResponse
 from storage.directory import LogDirectory
 from storage.log import Log
@@ -23,16 +22,18 @@ from storage.log import Log
 Result = DescribeLogDirsResponse.DescribeLogDirsResult
 Topic = DescribeLogDirsResponse.DescribeLogDirsTopic
 Partition = DescribeLogDirsResponse.DescribeLogDirsPartition
-PartitionFilter = Callable[[TopicPartition], bool]
+Requested = set[tuple[str, int]] | None
+"""The requested partitions, or None for all."""
 
 LAG_UNKNOWN: Final = -1
 USAGE_VERSION: Final = 4
 CORDONED_VERSION: Final = 5
+LOGS_BETWEEN_PAUSES: Final = 32
 
 
 async def handle(request: DescribeLogDirsRequest, context: RequestContext) -> DescribeLogDirsResponse:
     replicas, version = context.node.replicas, context.api_version
-    requested, turns = _partition_filter(request), TimeSlicer(context.node.clock)
+    requested, turns = _requested_partitions(request), TimeSlicer(context.node.clock)
     results: dict[str, Result] = {}
     for path, directory in replicas.directories.directories.items():
         results[path] = await _result(directory, replicas, requested, turns)
@@ -52,42 +53,41 @@ async def handle(request: DescribeLogDirsRequest, context: RequestContext) -> De
     return DescribeLogDirsResponse(results=list(results.values()))
 
 
-def _partition_filter(request: DescribeLogDirsRequest) -> PartitionFilter:
+def _requested_partitions(request: DescribeLogDirsRequest) -> Requested:
     if request.topics is None:
-        return lambda _: True
-    named = {(topic.topic, partition) for topic in request.topics for partition in topic.partitions}
-    return lambda topic_partition: topic_partition in named
+        return None
+    return {(topic.topic, partition) for topic in request.topics for partition in topic.partitions}
 
 
-async def _result(
-    directory: LogDirectory, replicas: ReplicaManager, is_requested: PartitionFilter, turns: TimeSlicer
-) -> Result:
+async def _result(directory: LogDirectory, replicas: ReplicaManager, requested: Requested, turns: TimeSlicer) -> Result:
+    path = directory.path
     if not directory.is_online:
-        return Result(log_dir=directory.path, error_code=ErrorCode.KAFKA_STORAGE_ERROR)
-    topics: dict[str, Topic] = {}
+        return Result(log_dir=path, error_code=ErrorCode.KAFKA_STORAGE_ERROR)
+    topics: defaultdict[str, list[Partition]] = defaultdict(list)
     for logs, is_future in ((replicas.directories.logs, False), (replicas.directories.future_logs, True)):
-        for (name, index), log in list(logs.items()):  # Logs may be added or removed meanwhile.
+        for some in slices(list(logs.values()), LOGS_BETWEEN_PAUSES):  # Logs may be added or removed meanwhile.
             await turns.pause()
-            if log.log_dir == directory.path and is_requested(log.topic_partition):
-                topic = topics.setdefault(name, Topic(name=name))
-                topic.partitions.append(
-                    Partition(
-                        partition_index=index,
-                        partition_size=log.size_bytes,
-                        offset_lag=_lag(log, replicas, is_future=is_future),
-                        is_future_key=is_future,
+            for log in some:
+                if log.log_dir == path and (requested is None or log.topic_partition in requested):
+                    name, index = log.topic_partition
+                    topics[name].append(
+                        Partition(
+                            partition_index=index,
+                            partition_size=log.size_bytes,
+                            offset_lag=_lag(log, replicas, is_future),
+                            is_future_key=is_future,
+                        )
                     )
-                )
-    return Result(log_dir=directory.path, topics=list(topics.values()))
+    return Result(log_dir=path, topics=[Topic(name=name, partitions=partitions) for name, partitions in topics.items()])
 
 
-def _lag(log: Log, replicas: ReplicaManager, *, is_future: bool) -> int:
+def _lag(log: Log, replicas: ReplicaManager, is_future: bool) -> int:
     """Returns a log's offset lag for DescribeLogDirs.
 
     Normally this is how far the log end is behind the high watermark. A future log is the new copy of a partition that
     is moving to another directory. The lag of a future log is how far it is behind the original log.
     """
-    replica = replicas.find(*log.topic_partition)
+    replica = replicas.by_name.get(log.topic_partition)
     if replica is None:
         return LAG_UNKNOWN
     if is_future:
