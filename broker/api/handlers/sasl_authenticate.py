@@ -7,16 +7,15 @@ is in progress.
 from __future__ import annotations
 
 from collections.abc import Coroutine
-from typing import TYPE_CHECKING, Any
+from functools import partial
+from typing import Any
 
 from broker.api.handlers.context import AnyContext
 from broker.network.server.login_steps import complete_login, refuse_login, run_login_step
 from broker.network.server.outcome import CloseConnectionError
+from broker.security.login import Login, LoginFailedError
 from protocol.errors import ErrorCode
 from protocol.messages.sasl_authenticate import SaslAuthenticateRequest, SaslAuthenticateResponse
-
-if TYPE_CHECKING:
-    from broker.security.login import Login
 
 
 def handle(
@@ -31,18 +30,12 @@ def handle(
         )
     if not login.has_handshake:
         raise CloseConnectionError("SaslAuthenticate without a SaslHandshake")
-
-    def attempt() -> SaslAuthenticateResponse | Coroutine[Any, Any, SaslAuthenticateResponse]:
-        return _authenticate(login, request, context)
-
-    return run_login_step(connection, attempt)
+    return run_login_step(connection, partial(_authenticate, login, request, context))
 
 
 def _authenticate(
     login: Login, request: SaslAuthenticateRequest, context: AnyContext
 ) -> SaslAuthenticateResponse | Coroutine[Any, Any, SaslAuthenticateResponse]:
-    from broker.security.login import LoginFailedError  # only needed with TLS or SASL
-
     connection = context.connection
     try:
         result = login.authenticate(request.auth_bytes)
