@@ -138,16 +138,20 @@ def new_transaction(transactional_id: str, producer_id: int, timeout_ms: int, no
     )
 
 
+def _next_state(transaction: Transaction, now_ms: int, **changes: object) -> Transaction:
+    """Applies the changes of a transition, and sets the two fields that every transition sets."""
+    return replace(transaction, previous_producer_id=transaction.producer_id, last_update_ms=now_ms, **changes)
+
+
 def with_new_epoch(transaction: Transaction, epoch: int, last_epoch: int, timeout_ms: int, now_ms: int) -> Transaction:
     """Returns the state after an InitProducerId that keeps the producer id.
 
     `epoch` is normally the next epoch. It is the current epoch if the producer retries after a lost response.
     """
     assert transaction.state.is_at_rest and epoch in (transaction.epoch, transaction.epoch + 1) and epoch < EPOCH_MAX
-    return replace(
+    return _next_state(
         transaction,
-        previous_producer_id=transaction.producer_id,
-        last_update_ms=now_ms,
+        now_ms,
         state=TransactionState.EMPTY,
         epoch=epoch,
         last_epoch=last_epoch,
@@ -162,10 +166,9 @@ def with_new_producer_id(
 ) -> Transaction:
     """Returns the state after InitProducerId with a new producer id, because the old one has run out of epochs."""
     assert transaction.state.is_at_rest and producer_id != transaction.producer_id
-    return replace(
+    return _next_state(
         transaction,
-        previous_producer_id=transaction.producer_id,
-        last_update_ms=now_ms,
+        now_ms,
         state=TransactionState.EMPTY,
         producer_id=producer_id,
         epoch=0,
@@ -180,10 +183,9 @@ def with_partitions(
     transaction: Transaction, partitions: frozenset[TopicPartition], client_version: int, now_ms: int
 ) -> Transaction:
     assert not transaction.state.is_prepared
-    return replace(
+    return _next_state(
         transaction,
-        previous_producer_id=transaction.producer_id,
-        last_update_ms=now_ms,
+        now_ms,
         state=TransactionState.ONGOING,
         partitions=transaction.partitions | partitions,
         start_ms=now_ms if transaction.state.is_at_rest else transaction.start_ms,
@@ -205,10 +207,9 @@ def prepare_end(
     if client_version >= EPOCH_BUMP_VERSION:
         last_epoch = epoch
         epoch = min(epoch + 1, EPOCH_MAX)
-    return replace(
+    return _next_state(
         transaction,
-        previous_producer_id=transaction.producer_id,
-        last_update_ms=now_ms,
+        now_ms,
         state=state,
         epoch=epoch,
         last_epoch=last_epoch,
@@ -236,10 +237,9 @@ def complete_end(transaction: Transaction, now_ms: int) -> Transaction:
     assert transaction.state.is_prepared
     is_commit = transaction.state is TransactionState.PREPARE_COMMIT
     producer_id, epoch = identity_when_complete(transaction)
-    return replace(
+    return _next_state(
         transaction,
-        previous_producer_id=transaction.producer_id,
-        last_update_ms=now_ms,
+        now_ms,
         state=TransactionState.COMPLETE_COMMIT if is_commit else TransactionState.COMPLETE_ABORT,
         producer_id=producer_id,
         epoch=epoch,
