@@ -114,12 +114,11 @@ class AddPartitionsToTxnManager:
             self.failures += len(failed)
             return failed
 
-        broker_id = self._coordinator_of(transaction.transactional_id)
-        endpoint = None if broker_id is None else self._endpoint_of(broker_id)
-        if broker_id is None or endpoint is None or self._is_closed:
-            return for_producer(dict.fromkeys(partitions, ErrorCode.COORDINATOR_NOT_AVAILABLE))
+        broker_id = None if self._is_closed else self._coordinator_of(transaction.transactional_id)
         if broker_id == self._node_id:
             return map_result(self.local(transaction, partitions, not operation.supports_epoch_bump), for_producer)
+        if broker_id is None or (endpoint := self._endpoint_of(broker_id)) is None:
+            return for_producer(dict.fromkeys(partitions, ErrorCode.COORDINATOR_NOT_AVAILABLE))
         broker = self._brokers.get(broker_id)
         if broker is None or broker.endpoint != endpoint:
             if broker is not None:
