@@ -31,7 +31,12 @@ from typing import TYPE_CHECKING, Final, Protocol
 from broker.coordinator.runtime.results import ResultOrFuture
 from broker.coordinator.runtime.shard import TransactionMarker
 from broker.coordinator.runtime.timers import Alarm, AlarmClock
-from broker.coordinator.transactions.pending_markers import MarkerErrors, PartitionMarker, PendingMarkers
+from broker.coordinator.transactions.pending_markers import (
+    MarkerErrors,
+    PartitionMarker,
+    PendingMarkers,
+    report_written,
+)
 from broker.environment.environment import Clock
 from broker.environment.time_slicing import group_by
 from broker.metadata.delta import MetadataDelta
@@ -240,7 +245,7 @@ class MarkerSender:
                 "%s needs no markers in %d partitions that are deleted, such as %s", pending, len(gone), gone[0]
             )
             # This is not called within `send`, whose caller is not ready for it.
-            asyncio.get_running_loop().call_soon(pending.written, set(gone))
+            asyncio.get_running_loop().call_soon(report_written, [(pending, set(gone))])
 
     def _send_to(self, leader: int, entry: MarkerEntry) -> None:
         if leader == self._broker_id:
@@ -309,11 +314,18 @@ class MarkerSender:
     def on_response(
         self, entries: Iterable[MarkerEntry], errors: MarkerErrors, synced: Set[TopicPartition] = frozenset()
     ) -> None:
-        for entry in entries:
-            if not entry.pending.is_cancelled:
-                self._handle_errors(entry, errors, synced)
+        report_written(
+            [
+                (entry.pending, self._handle_errors(entry, errors, synced))
+                for entry in entries
+                if not entry.pending.is_cancelled
+            ]
+        )
 
-    def _handle_errors(self, entry: MarkerEntry, errors: MarkerErrors, synced: Set[TopicPartition]) -> None:
+    def _handle_errors(
+        self, entry: MarkerEntry, errors: MarkerErrors, synced: Set[TopicPartition]
+    ) -> Set[TopicPartition]:
+        """Retries or cancels the entry's failed markers, and returns the partitions that have the marker."""
         pending = entry.pending
         written: set[TopicPartition] = set()
         again: list[TopicPartition] = []
@@ -324,16 +336,16 @@ class MarkerSender:
             if outcome is MarkerStatus.REFUSED and not self._is_of_earlier_epoch(entry):
                 logger.error("%s is refused by %s: %s; it is not sent again", pending, partition, error.name)
                 pending.cancel()
-                return
+                return written
             if outcome is MarkerStatus.WRITTEN:
                 written.add(partition)
             else:
                 logger.debug("%s has to be sent to %s again: %s", pending, partition, error.name)
                 again.append(partition)
         pending.synced_partitions |= written & synced
-        pending.written(written)
         if again:
             self._send_later([MarkerEntry(pending, again)])
+        return written
 
     def _is_of_earlier_epoch(self, entry: MarkerEntry) -> bool:
         epoch = entry.pending.coordinator_epoch()

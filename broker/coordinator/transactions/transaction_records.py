@@ -8,6 +8,7 @@ TransactionLog.
 
 from __future__ import annotations
 
+from functools import lru_cache
 from typing import Final
 
 from broker.coordinator.transactions.transaction import (
@@ -24,26 +25,38 @@ from protocol.ids import TopicPartition, by_topic
 FLEXIBLE_VALUE_TRANSACTION_VERSION: Final = 1
 
 
-def record_of(transaction: Transaction, transaction_version: int) -> CoordinatorRecord:
+class OwnRecord(CoordinatorRecord):
+    """A record that this coordinator has made, with the Transaction that it stores.
+
+    Replay takes that Transaction instead of rebuilding it, which also keeps the fields that version 0 cannot store.
+    """
+
+    transaction: Transaction
+
+
+def record_of(transaction: Transaction, transaction_version: int) -> OwnRecord:
+    partitions = transaction.partitions
+    is_empty = not partitions and transaction.state is TransactionState.EMPTY
     value = TransactionLogValue(
         producer_id=transaction.producer_id,
         producer_epoch=transaction.epoch,
         transaction_timeout_ms=transaction.timeout_ms,
         transaction_status=int(transaction.state),
-        transaction_partitions=_partitions_schema(transaction),
+        transaction_partitions=None if is_empty else _partitions_schema(partitions),
         transaction_last_update_timestamp_ms=transaction.last_update_ms,
         transaction_start_timestamp_ms=transaction.start_ms,
     )
-    key = TransactionLogKey(transaction.transactional_id)
-    if transaction_version < FLEXIBLE_VALUE_TRANSACTION_VERSION:
-        return CoordinatorRecord(key, value, 0)
-    value.previous_producer_id = transaction.previous_producer_id
-    value.next_producer_id = transaction.next_producer_id
-    value.client_transaction_version = transaction.client_version
-    value.last_producer_epoch = transaction.last_epoch
-    if transaction.last_commit is not None:
-        encode_tag(value, Tag.LAST_COMMIT, transaction.last_commit)
-    return CoordinatorRecord(key, value, 1)
+    is_flexible = transaction_version >= FLEXIBLE_VALUE_TRANSACTION_VERSION
+    if is_flexible:
+        value.previous_producer_id = transaction.previous_producer_id
+        value.next_producer_id = transaction.next_producer_id
+        value.client_transaction_version = transaction.client_version
+        value.last_producer_epoch = transaction.last_epoch
+        if transaction.last_commit is not None:
+            encode_tag(value, Tag.LAST_COMMIT, transaction.last_commit)
+    record = OwnRecord(TransactionLogKey(transaction.transactional_id), value, 1 if is_flexible else 0)
+    record.transaction = transaction
+    return record
 
 
 def tombstone(transactional_id: str) -> CoordinatorRecord:
@@ -80,10 +93,10 @@ def transaction_of(transactional_id: str, value: TransactionLogValue) -> Transac
     )
 
 
-def _partitions_schema(transaction: Transaction) -> list[TransactionLogValue.PartitionsSchema] | None:
-    if not transaction.partitions:
-        return None if transaction.state is TransactionState.EMPTY else []
+@lru_cache(maxsize=128)
+def _partitions_schema(partitions: frozenset[TopicPartition]) -> list[TransactionLogValue.PartitionsSchema]:
+    """Groups partitions for a record. The result is cached, because a transaction's decision repeats its partitions."""
     return [
-        TransactionLogValue.PartitionsSchema(topic=topic, partition_ids=partitions)
-        for topic, partitions in by_topic(transaction.partitions).items()
+        TransactionLogValue.PartitionsSchema(topic=topic, partition_ids=indexes)
+        for topic, indexes in by_topic(partitions).items()
     ]

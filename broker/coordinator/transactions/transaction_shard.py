@@ -5,8 +5,9 @@ markers is kept only in memory.
 
 A prepared transaction is completed in three steps: its record is committed, its markers are written, and a completion
 record is appended. After the shard is loaded, the coordinator starts again from the first step. Markers are never sent
-before the decision is committed, because they cannot be taken back. Counterpart: TransactionStateManager, and half of
-TransactionCoordinator.
+before the decision is committed, because they cannot be taken back. Transactions whose last markers are confirmed
+together share a batch for their completion records, unless they wait for syncs. Counterpart: TransactionStateManager,
+and half of TransactionCoordinator.
 """
 
 from __future__ import annotations
@@ -46,7 +47,7 @@ from broker.coordinator.transactions.transaction import (
     complete_end,
     identity_when_complete,
 )
-from broker.coordinator.transactions.transaction_records import record_of, tombstone, transaction_of
+from broker.coordinator.transactions.transaction_records import OwnRecord, record_of, tombstone, transaction_of
 from broker.environment.refusals import RefusalTable
 from broker.metadata.losses import Adjustment
 from protocol.acls import ResourceType
@@ -108,7 +109,6 @@ class CheckedCommit(NamedTuple):
     starts: Sequence[OpenTransaction]
 
 
-_NOT_ANNOUNCED: Final[tuple[object, Any]] = (None, None)
 _ONGOING: Final = TransactionState.ONGOING
 _BUSY: Final = ErrorCode.CONCURRENT_TRANSACTIONS
 _NOT_FATAL: Final = frozenset({ErrorCode.NONE, _BUSY, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS})
@@ -151,12 +151,6 @@ class TransactionShard:
         self._coordinator_epoch = coordinator_epoch
         self._counters = counters
         self._refusals = refusals
-        self._announced: dict[int, tuple[object, Transaction]] = {}
-        """A cache of the Transactions that the last operation has encoded as records, so that replay need not rebuild
-        them.
-
-        It maps `id(value)` to (value, Transaction), where `value` is the value of a record.
-        """
 
     # ---- replay
 
@@ -176,8 +170,9 @@ class TransactionShard:
             self._ongoing.pop(transactional_id, None)
             self.recovery.on_replay(transactional_id, offset)
             return
-        announced, transaction = self._announced.get(id(value), _NOT_ANNOUNCED)
-        if announced is not value:
+        if type(record) is OwnRecord:
+            transaction = record.transaction
+        else:
             assert isinstance(key, TransactionLogKey) and isinstance(value, TransactionLogValue)
             transaction = transaction_of(transactional_id, value)
         self.transactions[transactional_id] = transaction
@@ -194,11 +189,7 @@ class TransactionShard:
 
     def hard_state(self) -> dict[str, CoordinatorRecord]:
         """Returns all of the shard's state that is rebuilt from the log, in a form that can be compared with `==`."""
-        version = self._transaction_version()
-        return {
-            transactional_id: record_of(transaction, version)
-            for transactional_id, transaction in self.transactions.items()
-        }
+        return {transactional_id: self._record(each) for transactional_id, each in self.transactions.items()}
 
     # ---- lifecycle
 
@@ -243,7 +234,7 @@ class TransactionShard:
                     self._on_decided(transactional_id, error)
             self._schedule_recovery(RETRY_MS if error else 0 if changed else RECOVERY_RETRY_MS)
 
-        return CoordinatorResult(None, self._records(*changed), saw=(), is_atomic=False, on_done=on_done)
+        return CoordinatorResult(None, [*map(self._record, changed)], saw=(), is_atomic=False, on_done=on_done)
 
     def _is_busy(self, transactional_id: str) -> bool:
         """Whether requests for this transactional id must wait.
@@ -277,7 +268,7 @@ class TransactionShard:
             logger.info("the transaction of %.200s is aborted, because its producer has restarted", transactional_id)
             return self._record_decision(decision, ProducerReply(ErrorCode.CONCURRENT_TRANSACTIONS))
         reply = ProducerReply(ErrorCode.NONE, decision.producer_id, decision.epoch)
-        return CoordinatorResult(reply, self._records(decision))
+        return CoordinatorResult(reply, [self._record(decision)])
 
     def add_partitions(
         self,
@@ -299,7 +290,7 @@ class TransactionShard:
         if now_ms <= (loss_ms := self._partitions.losses.latest_ms):
             # This clock is behind, and the next coordinator would take the transaction for one from before the loss.
             decision = msgspec.structs.replace(decision, last_update_ms=loss_ms + 1)
-        return CoordinatorResult(ErrorCode.NONE, self._records(decision))
+        return CoordinatorResult(ErrorCode.NONE, [self._record(decision)])
 
     def verify_partitions(
         self, transactional_id: str, producer: ProducerIdAndEpoch, partitions: frozenset[TopicPartition]
@@ -395,19 +386,13 @@ class TransactionShard:
 
     # ---- completion
 
-    def _records(self, *transactions: Transaction) -> list[CoordinatorRecord]:
-        version = self._transaction_version()
-        records = []
-        self._announced = {}
-        for transaction in transactions:
-            records.append(record := record_of(transaction, version))
-            self._announced[id(record.value)] = record.value, transaction
-        return records
+    def _record(self, transaction: Transaction) -> CoordinatorRecord:
+        return record_of(transaction, self._transaction_version())
 
     def _record_decision(self, transaction: Transaction, reply: T) -> CoordinatorResult[T]:
         transactional_id = transaction.transactional_id
         return CoordinatorResult(
-            reply, self._records(transaction), on_done=lambda error, _: self._on_decided(transactional_id, error)
+            reply, [self._record(transaction)], on_done=lambda error, _: self._on_decided(transactional_id, error)
         )
 
     def _on_decided(self, transactional_id: str, error: ErrorCode) -> None:
@@ -466,12 +451,16 @@ class TransactionShard:
         else:
             then(pending)
 
-    def _on_written(self, pending: PendingMarkers) -> None:
-        if pending.is_synced:
-            partitions = self.transactions[pending.transactional_id].partitions - pending.synced_partitions
-            self._after_sync(pending, self._unsynced(partitions), self._complete_now)
-        else:
-            self._complete_now(pending)
+    def _on_written(self, finished: Sequence[PendingMarkers]) -> None:
+        without_sync = []
+        for pending in finished:
+            if pending.is_synced:
+                partitions = self.transactions[pending.transactional_id].partitions - pending.synced_partitions
+                self._after_sync(pending, self._unsynced(partitions), self._complete_now)
+            else:
+                without_sync.append(pending)
+        if without_sync:
+            self._complete_now(*without_sync)
 
     def _on_completed(self, pending: PendingMarkers) -> None:
         del self.completing[pending.transactional_id]
@@ -481,35 +470,39 @@ class TransactionShard:
         if pending.on_completed is not None:
             pending.on_completed()
 
-    def _complete_now(self, pending: PendingMarkers) -> None:
-        # This is done at once, because the producer's next transaction waits for it.
-        self._timers.run(_completion_key(pending), partial(self._complete, pending))
+    def _complete_now(self, *finished: PendingMarkers) -> None:
+        # This is done at once, because the producers' next transactions wait for it.
+        self._timers.run(_completion_key(finished[0]), partial(self._complete, finished))
 
     def _schedule_completion(self, pending: PendingMarkers, delay_ms: int) -> None:
-        self._timers.schedule(_completion_key(pending), delay_ms, partial(self._complete, pending))
+        self._timers.schedule(_completion_key(pending), delay_ms, partial(self._complete, (pending,)))
 
-    def _complete(self, pending: PendingMarkers, now_ms: int) -> CoordinatorResult[None]:
-        transactional_id = pending.transactional_id
-        transaction = self.transactions.get(transactional_id)
-        if self.completing.get(transactional_id) is not pending or transaction is None:
-            return NOTHING
+    def _complete(self, finished: Sequence[PendingMarkers], now_ms: int) -> CoordinatorResult[None]:
+        """Writes the completion records of transactions that have all their markers."""
+        prepared: dict[PendingMarkers, Transaction] = {}
+        records = []
+        for pending in finished:
+            transaction = self.transactions.get(pending.transactional_id)
+            if self.completing.get(pending.transactional_id) is pending and transaction is not None:
+                if pending.is_pipelined or not pending.is_synced:
+                    pending.release_waiting()  # Their records follow this one, and are replicated together with it.
+                prepared[pending] = transaction
+                records.append(self._record(complete_end(transaction, now_ms)))
 
         def on_done(error: ErrorCode, now_ms: int) -> None:
-            current = self.transactions.get(transactional_id)
-            if self.completing.get(transactional_id) is not pending:
-                return
-            if error and current is transaction:
-                self._counters.completions_retried += 1
-                self._schedule_completion(pending, RETRY_MS)
-            elif pending.is_synced:
-                own = (self.topic_partition,)
-                self._after_sync(pending, own if error else self._unsynced(own), self._on_completed)
-            else:
-                self._on_completed(pending)
+            for pending, transaction in prepared.items():
+                if self.completing.get(pending.transactional_id) is not pending:
+                    continue
+                if error and self.transactions.get(pending.transactional_id) is transaction:
+                    self._counters.completions_retried += 1
+                    self._schedule_completion(pending, RETRY_MS)
+                elif pending.is_synced:
+                    own = (self.topic_partition,)
+                    self._after_sync(pending, own if error else self._unsynced(own), self._on_completed)
+                else:
+                    self._on_completed(pending)
 
-        if pending.is_pipelined or not pending.is_synced:
-            pending.release_waiting()  # Their records follow this one, and are replicated together with it.
-        return CoordinatorResult(None, self._records(complete_end(transaction, now_ms)), saw=(), on_done=on_done)
+        return CoordinatorResult(None, records, saw=(), is_atomic=len(records) < 2, on_done=on_done)
 
     # ---- timeouts and expiry
 
@@ -552,7 +545,7 @@ class TransactionShard:
             for transactional_id in ids:
                 self._on_decided(transactional_id, error)
 
-        return CoordinatorResult(None, self._records(*aborts), saw=(), is_atomic=False, on_done=on_done)
+        return CoordinatorResult(None, [*map(self._record, aborts)], saw=(), is_atomic=False, on_done=on_done)
 
     def _schedule_expiry(self) -> None:
         self._timers.schedule(EXPIRY_KEY, self._settings.expiry_interval_ms, self._expire)

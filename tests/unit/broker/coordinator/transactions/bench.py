@@ -7,7 +7,7 @@ from typing import TypeVar
 
 from broker.coordinator.runtime.results import ResultOrFuture
 from broker.coordinator.runtime.shard_context import ShardState
-from broker.coordinator.transactions.pending_markers import PendingMarkers
+from broker.coordinator.transactions.pending_markers import PendingMarkers, report_written
 from broker.coordinator.transactions.settings import TransactionSettings
 from broker.coordinator.transactions.transaction import ProducerIdAndEpoch, Transaction
 from broker.coordinator.transactions.transaction_coordinator import TransactionCoordinator
@@ -53,8 +53,7 @@ class HeldMarkers:
 
     def write_all(self) -> None:
         sent, self.sent = self.sent, []
-        for pending in sent:
-            pending.written(set(pending.remaining))
+        report_written([(pending, set(pending.remaining)) for pending in sent])
 
 
 class KafkaPartitions:

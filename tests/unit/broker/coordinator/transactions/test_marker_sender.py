@@ -114,6 +114,7 @@ class Bench:
         self.ports = {OTHER: 92, THIRD: 93}
         self.coordinator_epoch: int | None = 4
         self.written: list[int] = []
+        self.reports = 0
         self.sender = MarkerSender(
             OWN, self.local, lambda: self.image, self.endpoint_of, self.connect, self.time, self.time  # type: ignore[arg-type]
         )  # fmt: skip
@@ -160,11 +161,13 @@ class Bench:
             last_update_ms=0,
             client_version=2,
         )
-        pending = PendingMarkers(
-            transaction, lambda: self.coordinator_epoch, lambda done: self.written.append(done.producer_id)
-        )
+        pending = PendingMarkers(transaction, lambda: self.coordinator_epoch, self.on_written)
         self.sender.send(pending)
         return pending
+
+    def on_written(self, finished):
+        self.reports += 1
+        self.written += [each.producer_id for each in finished]
 
     async def run_tasks(self) -> None:
         for _ in range(10):
@@ -191,6 +194,16 @@ async def test_each_leader_gets_its_own_markers() -> None:
         broker.answer()
         await bench.run_tasks()
     assert bench.written == [7]
+
+
+async def test_the_transactions_of_one_response_are_reported_together() -> None:
+    bench = Bench(OWN, OWN)
+    bench.decide(7, 0)
+    bench.decide(8, 0, 1)
+    await bench.run_tasks()
+    bench.local.answer()
+    await bench.run_tasks()
+    assert (bench.written, bench.reports) == ([7, 8], 1)
 
 
 async def test_markers_queued_during_a_request_share_the_next_one() -> None:

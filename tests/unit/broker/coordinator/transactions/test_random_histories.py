@@ -13,6 +13,7 @@ import random
 
 import pytest
 
+from broker.coordinator.transactions.pending_markers import report_written
 from broker.coordinator.transactions.transaction import TransactionState
 from broker.coordinator.transactions.transaction_shard import ProducerReply
 from protocol.errors import ErrorCode
@@ -109,6 +110,7 @@ class History:
             given(answer)
 
     def write(self, transactional_id: str) -> None:
+        confirmed = []
         for pending in list(self.bench.markers.sent):
             if pending.is_cancelled:
                 self.bench.markers.sent.remove(pending)
@@ -117,9 +119,10 @@ class History:
             if self.version == 2:
                 assert before == pending.is_commit, "a decision was taken back"
             some = {each for each in sorted(pending.remaining) if self.chance.random() < 0.6}
-            pending.written(some)
-            if not pending.remaining:
+            confirmed.append((pending, some))
+            if some == pending.remaining:
                 self.bench.markers.sent.remove(pending)
+        report_written(confirmed)
 
     def wait(self, transactional_id: str) -> None:
         self.bench.time.pass_ms(self.chance.choice((0, 100, 1_000, 11_000)))

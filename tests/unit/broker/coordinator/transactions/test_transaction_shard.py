@@ -9,6 +9,7 @@ import pytest
 
 from broker.coordinator.runtime.shard_context import LOAD_WAIT_MAX_S
 from broker.coordinator.transactions.listing import ListFilter, states_of
+from broker.coordinator.transactions.pending_markers import report_written
 from broker.coordinator.transactions.transaction import ProducerIdAndEpoch, TransactionState
 from broker.coordinator.transactions.transaction_coordinator import MARKER_WAIT_S, MARKER_WAITERS_MAX
 from broker.coordinator.transactions.transaction_shard import RETRY_MS, ProducerReply
@@ -224,6 +225,37 @@ async def test_a_completion_that_cannot_be_recorded_is_tried_again() -> None:
     assert bench.coordinator.counters.committed == 1
 
 
+async def decided(*transactional_ids):
+    bench = await started()
+    for each in transactional_ids:
+        bench.end(bench.begun(A, B, transactional_id=each), each != "aborted", transactional_id=each)
+    return bench, bench.log.partition(PARTITION).batches
+
+
+async def test_transactions_whose_markers_are_confirmed_together_share_a_batch() -> None:
+    bench, batches = await decided("committed", "unfinished", "aborted")
+    count, (committed, unfinished, aborted) = len(batches), bench.markers.sent
+    report_written([(committed, {A}), (unfinished, {A}), (aborted, {A, B}), (committed, {B}), (committed, {B})])
+    assert len(batches) == count + 1
+    states = [each.state for each in bench.shard.transactions.values()]
+    assert states == [COMPLETE_COMMIT, TransactionState.PREPARE_COMMIT, COMPLETE_ABORT]
+    assert list(bench.shard.completing) == ["unfinished"]
+    assert (bench.coordinator.counters.committed, bench.coordinator.counters.aborted) == (1, 1)
+    bench.assert_log_says_the_same()
+
+
+async def test_only_the_completions_that_are_not_in_the_log_are_tried_again() -> None:
+    bench, batches = await decided("x", "y", "z")
+    count = len(batches)
+    bench.log.size_max, bench.log.batches_max = 170, count + 1
+    bench.complete()
+    assert list(bench.shard.completing) == ["y", "z"]
+    bench.log.batches_max = None
+    bench.time.pass_ms(RETRY_MS)
+    assert not bench.shard.completing and bench.coordinator.counters.committed == 3
+    assert [each.transaction_status for each in values(bench)[count:]] == [COMPLETE_COMMIT] * 3
+
+
 async def test_losing_leadership_fails_waiting_requests_and_cancels_markers() -> None:
     bench = await started()
     who = bench.begun(A)
@@ -235,7 +267,7 @@ async def test_losing_leadership_fails_waiting_requests_and_cancels_markers() ->
     bench.coordinator.on_resignation(0, bench.leader_epoch + 1)
     assert (await ended).error == ErrorCode.NOT_COORDINATOR
     assert pending.is_cancelled and pending.coordinator_epoch() is None
-    pending.written({A})
+    report_written([(pending, {A})])
     bench.time.pass_ms(60_000)
     assert now(bench.init()).error == ErrorCode.NOT_COORDINATOR
 
@@ -400,7 +432,7 @@ async def test_describing_transactions() -> None:
     assert [(topic.topic, topic.partitions) for topic in described.topics] == [("s", [7]), ("t", [0, 1])]
     assert now(bench.coordinator.describe("?")).error_code == ErrorCode.TRANSACTIONAL_ID_NOT_FOUND
     bench.end((P, 0))
-    bench.markers.sent[0].written({A})
+    report_written([(bench.markers.sent[0], {A})])
     described = now(bench.coordinator.describe(ID))
     assert described.transaction_state == "PrepareCommit"
     assert [(topic.topic, topic.partitions) for topic in described.topics] == [("s", [7]), ("t", [1])]
