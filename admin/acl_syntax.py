@@ -109,10 +109,11 @@ def entries(wanted: AclSpec, permission: Permission, host: str) -> dict[Pattern,
 
 
 def _is_for_others(word: str, pattern: Pattern, wanted: AclSpec) -> bool:
-    """Whether the role `word` applies to another resource in the same ACL command instead of `pattern`.
+    """Whether the role `word` must be skipped for the resource `pattern`, because the role is meant for another
+    resource in the command `wanted`.
 
-    A role is `produce` or `consume`. For example, in `produce,consume topic orders group readers`, `produce` is meant
-    only for the topic. So the result is True for `produce` and the group.
+    A role is `produce` or `consume`. Take the command `produce,consume topic orders group readers`. The role `produce`
+    is meant only for the topic. So the result is True if `word` is `produce` and `pattern` is the group `readers`.
     """
     return (
         word in ROLES

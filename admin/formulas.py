@@ -12,8 +12,8 @@ _NEGATIVE_NUMBER: Final = re.compile(r"-(?:\d+\.?\d*|\.\d+)(?:[eE][-+]?\d+)?", r
 def is_formula(cell: str, *, is_text: bool = False) -> bool:
     """Whether a spreadsheet would run a CSV cell as a formula.
 
-    A leading `-` starts a formula, unless the cell is just a negative number such as `-1`. Pass `is_text` if the cell
-    is meant as text, and `-1` then counts as a formula too.
+    A leading `-` starts a formula, but a plain negative number such as `-1` does not count as one. For a cell that is
+    meant as text, pass `is_text`. A negative number then counts as a formula too.
     """
     return cell.lstrip(" \n").startswith(_PREFIXES) and (is_text or not _NEGATIVE_NUMBER.fullmatch(cell))
 

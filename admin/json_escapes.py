@@ -41,8 +41,9 @@ def unescaped_forms(values: Sequence[bytes]) -> Iterator[bytes]:
     Each yielded item has all `values`, joined by zero bytes. A JSON string can itself contain JSON, so escapes can be
     nested. The first item has one level of escapes decoded, the second has two levels decoded, and so on.
 
-    The user sees yet another form (`readable_json`), in which only some escapes are decoded. That form is yielded last,
-    if it can differ from the others.
+    A search must also find the text as it is displayed. The displayed text comes from `readable_json`, which decodes
+    some escapes and keeps others. If `values` may have escapes of both kinds, the displayed text is yielded as a last
+    item.
     """
     joined = b"\0".join(values)
     form = joined

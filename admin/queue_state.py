@@ -128,8 +128,8 @@ def _unread_ranges(
 ) -> list[_Range]:
     """Splits a partition's undelivered records, from offset `start` on, into two ranges: ready, and still delayed.
 
-    A share group can delay the delivery of new records. `young` says, for each partition, at which offset the records
-    begin that are still too new to deliver.
+    A share group can delay the delivery of new records. `young` maps each partition to the offset of its first
+    record that is still too new to deliver.
     """
     end = max(start, lag.end or 0)
     middle = min(max(start, young.get(lag.partition, end)), end)

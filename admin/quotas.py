@@ -63,7 +63,7 @@ def format_quota(value: float) -> float:
     """Returns a quota value for display, as an integer if it is whole.
 
     The cluster stores quotas as doubles, so a quota of 2**63 - 1 (the largest Java long) comes back as 2**63. This
-    function returns the original value for it.
+    function turns such a value back into 2**63 - 1.
     """
     return min(round(value), LONG_MAX) if value == round(value) else value
 

@@ -43,8 +43,8 @@ class _Step(NamedTuple):
     lost_brokers: tuple[int, ...] = ()
     """The brokers in `missing_brokers` that may have been running, but whose recorded data is lost or unreachable.
 
-    This distinction matters for the consumer group metrics. A broker that was down coordinated no groups, so no group
-    metrics are missing. A broker in this list may have coordinated some, so the group metrics are incomplete.
+    Such a broker may have coordinated consumer groups, so the step's group metrics may be incomplete. The other brokers
+    in `missing_brokers` were down, and had no group metrics to record.
     """
     down_brokers: tuple[int, ...] = ()
     """The brokers that are known to have been down or fenced for part of this time step."""
@@ -131,9 +131,9 @@ class ClusterSeries:
         A broker joins in the step in which it starts for the very first time. If it also restarts in that step, the
         result is False.
 
-        `has_point` says whether the broker recorded data for the step. A new broker records its start shortly after it
-        registers. So it can be registered in one step and have its first data in the next. If `has_point` is False, a
-        first start shortly after the step therefore counts too.
+        `has_point` says whether the broker recorded data for the step. A new broker registers first, and records its
+        start a little later. The recorded start may thus fall just after the step in which the broker registered. So a
+        broker without data also counts as joining if it first starts up to `REGISTRATION_MS_MAX` after the step.
         """
         if (reply := self.replies.get(broker)) is None or not reply.starts_ms:
             return False

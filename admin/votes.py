@@ -42,10 +42,10 @@ class VoterStatus(NamedTuple):
         """The controllers that are running again with a new disk, but are not voters yet.
 
         The quorum lists such a controller twice under one node id: as an observer with its new directory id, and as a
-        voter with its old one. That voter is down or lagging.
+        voter with its old directory id. An observer is included only if that voter is down or lagging.
 
-        If the voter with the same node id is healthy, the observer is left out. It is then only the stale entry of a
-        replaced machine, which the quorum keeps listing for five minutes.
+        An observer with the node id of a healthy voter is only the stale entry of a replaced machine. The quorum keeps
+        listing such an entry for five minutes.
         """
         return sorted(each for each in self.observers if each.id in self.silent)
 

@@ -1,8 +1,8 @@
 """Replacement addresses for brokers whose advertised addresses are unreachable from this process.
 
-For example, a broker in one container advertises `localhost`. A script in another container runs one of Kafka's old
-tools with `--zookeeper`. The old tool talked only to ZooKeeper, so the broker's address did not matter. Barnabas's
-version of the tool must connect to the broker, and needs another address than `localhost` for that.
+For example, a broker in one container advertises `localhost`, and a script in another container runs a Kafka tool with
+`--zookeeper`. With old Kafka releases this works, because their tool talks only to ZooKeeper. Barnabas's version of the
+tool must connect to the broker, which it cannot reach at `localhost`.
 """
 
 from __future__ import annotations

@@ -39,8 +39,9 @@ def advising_for(
     """Sets the connection options, such as the bootstrap servers, that suggested commands include. The options apply
     until the `with` block ends.
 
-    `saved_as` describes the `command_config` file if commands find that file by themselves, as they do for a profile or
-    the generated admin.properties. Suggested commands then leave out --command-config.
+    Commands find some configuration files without --command-config: a profile, or the generated admin.properties. If
+    `command_config` is such a file, `saved_as` is a description of it for the user. Suggested commands then leave out
+    --command-config, unless they connect to another address.
     """
     _given.append(_ConnectionOptions(bootstrap, command_config, profile, saved_as, is_default_node))
     try:

@@ -85,9 +85,9 @@ def describe_broker_configs(
 
 
 def _names(resource: Resource) -> dict[str, str]:
-    """Returns the keyword argument for `check` that names the resource in an authorization error.
+    """Returns the name of a topic or group as a keyword argument, such as `{"topic": "orders"}`.
 
-    For example, it returns `{"topic": "orders"}`. The result is empty unless the resource is a topic or a group.
+    The result is empty for other types of resources. Pass it to `check`, which puts the name into authorization errors.
     """
     kind = {TOPIC: "topic", GROUP: "group"}.get(resource.type)
     return {} if kind is None else {kind: resource.name}
@@ -130,9 +130,9 @@ def alter_configs(
 
 
 def config_resources(client: Client, resource_type: int | None = None) -> list[str]:
-    """Returns the names of all resources that have settings and are of the type `resource_type`.
+    """Lists the names of the configurable resources of one type, such as groups.
 
-    If `resource_type` is None, it returns the names of the client metrics subscriptions.
+    The default type is client metrics subscriptions, because version 0 of the request can list only that type.
     """
     from protocol.messages.list_config_resources import ListConfigResourcesRequest, ListConfigResourcesResponse
 

@@ -63,8 +63,8 @@ def leader_sizes(
 ) -> dict[TopicPartition, int]:
     """Returns the size in bytes of each partition on its leader. Partitions whose size is not reported are left out.
 
-    By default, each request lists the wanted partitions. With `asks_for_all`, a request has no list and so is smaller,
-    and the broker reports all of its partitions. The result is the same.
+    By default, each request lists the wanted partitions. With `asks_for_all`, the requests omit that list to save
+    space, and each broker reports all its partitions. Either way, the result has only the partitions in `leaders`.
     """
     brokers = sorted({leader for leader in leaders.values() if leader is not None})
     found, _ = describe_log_dirs(client, brokers, None if asks_for_all else leaders.keys())

@@ -22,11 +22,11 @@ from protocol.messages.sync_group import SyncGroupRequest, SyncGroupResponse
 R = TypeVar("R", JoinGroupResponse, SyncGroupResponse, HeartbeatResponse)
 
 LOOKUPS_BEFORE_TOPIC: Final = 8
-"""On a secured cluster, how many coordinator lookups must fail before `Membership.others` checks whether
-`__consumer_offsets` exists.
+"""The number of failed coordinator lookups after which `Membership.others` checks whether `__consumer_offsets` exists.
 
-A cluster with too few brokers cannot create that topic, so without the check the lookups would fail forever. The check
-is not made at once, because the authorizer may deny it and log the denial.
+A cluster with too few brokers cannot create that topic, so without the check the lookups would fail forever. On a
+secured cluster, the authorizer may deny the check and log the denial, so the check is put off. On other clusters, the
+check is made at once.
 """
 
 

@@ -149,11 +149,11 @@ class Producer:
     def begin(self, client: Client, topic: str, records: Sequence[NewRecord]) -> PendingWrite | None:
         """Starts a write without blocking, for callers on an event loop.
 
-        This works only if the records are small and all go to one leader whose connection is ready. If not, it returns
-        None, and the caller must use `write`.
+        The records must be small and must all go to one leader. The connection to that leader must be ready. Otherwise
+        the result is None, and the caller must use `write`.
 
-        To finish a pending write, call `receive` once its connection is readable. Alternatively, call `resume`, which
-        blocks.
+        To finish the write, wait until the result's `connection` is readable, and then call `receive`. Alternatively,
+        call `resume`, which blocks.
         """
         since, known = self._leaders.get(topic, (0.0, {}))
         is_known = self._identity is not None and 0 <= self._clock() - since < LEADERS_S

@@ -359,10 +359,10 @@ class Reader:
     def _is_in_the_way(self, link: _BrokerConnection, positions: Mapping[TopicPartition, int]) -> bool:
         """Whether a fetch request in flight would delay reading from the offsets in `positions`.
 
-        While a broker has no new records, the reader sends fetches that wait longer than `max_wait_ms`. Suppose that
-        the caller seeks, or adds a partition, during one of these long fetches. That fetch does not ask for the new
-        positions, and the next fetch cannot be sent until it ends. The result is then True. A fetch cannot be
-        cancelled, so the connection must be closed.
+        While a broker has no new records, the reader sends long fetches, which wait longer than `max_wait_ms`. The
+        caller may seek or add a partition during a long fetch. The new positions could then be fetched only after the
+        long fetch has ended. In that case this method returns True. The reader then closes the connection, because
+        there is no other way to cancel a fetch.
         """
         is_long = link.sent is not None and link.wait_ms > self._config.max_wait_ms
         return is_long and not positions.items() <= link.asked.items()

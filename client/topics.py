@@ -45,10 +45,11 @@ class Partition(NamedTuple):
 
     @property
     def heirs(self) -> list[int]:
-        """The brokers that are candidates for leading the partition without data loss.
+        """The brokers that are most likely to have all committed records, and so are the candidates for leader.
 
-        This is normally the ISR. But in a cluster with eligible leader replicas (ELR, KIP-966), the ISR becomes empty
-        when its last replica fails. The result is then the ELR, or else the last known ELR, or else all replicas.
+        These are normally the ISR. But in a cluster with eligible leader replicas (ELR, KIP-966), the ISR becomes empty
+        when its last replica fails. So the result is the first non-empty list of these four: the ISR, the ELR, the last
+        known ELR, and all replicas.
         """
         return self.isr or self.elr or self.last_known_elr or self.replicas
 

@@ -41,8 +41,9 @@ def act_as_owner(directories: Sequence[str]) -> Iterator[None]:
     For a directory that does not exist yet, the owner of its parent is used.
 
     The owner may be unable to access the directories or Barnabas's own code, for example because they are in root's
-    home. The block then runs as root after all. But root must not follow a link that the owner has placed. So in this
-    case, any symbolic link in the directories raises UnsafeLinkError, and the block does not run.
+    home. The process must then stay root, but root must not follow a link that the owner has placed. So this function
+    first searches the directories for symbolic links. It raises UnsafeLinkError if it finds one, and otherwise runs the
+    block as root.
     """
     existing = [_find_existing(each) for each in directories] if os.geteuid() == 0 else []
     owner = next((each for each in map(os.stat, existing) if each.st_uid != 0), None)

@@ -107,10 +107,11 @@ def merge_layers(static: Mapping[str, str], *layers: Mapping[str, str]) -> dict[
 
 
 def within_bounds(static: NodeConfig, texts: Mapping[str, str]) -> dict[str, str]:
-    """Returns a copy of the dynamic settings `texts`, with the groups' assignment intervals clamped to their bounds.
+    """Returns a copy of the dynamic settings `texts`, with each `group.*.assignment.interval.ms` clamped to its allowed
+    range.
 
-    An example is `group.consumer.assignment.interval.ms`. Its minimum and maximum are in the `static` configuration.
-    The operator may have narrowed them after the value was stored, which leaves the stored value out of bounds.
+    The allowed range comes from the `static` configuration. A stored value can be outside the range if the operator has
+    changed the minimum or maximum since the value was stored.
     """
     bounded = dict(texts)
     for kind in ("consumer", "share", "streams"):

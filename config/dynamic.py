@@ -175,13 +175,13 @@ class ConfigLayers:
                 self._topic_defaults[name] = KEEPING_VALUES[name]
 
     def replaced_topic_key(self, ignored: StoredKey) -> str | None:
-        """Returns the topic setting whose default changes because this node cannot use the broker setting `ignored`.
+        """Returns the name of the topic setting that gets a safe default in place of an unusable broker setting.
 
-        For example, the node cannot use the stored value of `log.retention.ms`. To be safe, it then makes "keep
-        forever" the default of the topic setting `retention.ms`. So the result is `retention.ms`.
+        For example, `ignored` is `log.retention.ms`, whose stored value the node cannot use. To be safe, the node makes
+        "keep forever" the default of the topic setting `retention.ms`. So the result is `retention.ms`.
 
-        Returns None if no default changes. Either `ignored` does not control the deletion of records, or another
-        dynamic setting takes precedence over it.
+        Returns None if `ignored` does not control the deletion of records, or if another dynamic setting takes
+        precedence over `ignored`.
         """
         for name in KEEPING_VALUES:
             synonyms = [each.name for each in TOPIC_SYNONYMS.get(name, ())]
@@ -244,8 +244,8 @@ class ConfigLayers:
     def after(self, settings: Mapping[str, str], stored: Mapping[str, str], *, is_cluster_default: bool) -> NodeConfig:
         """Returns the configuration that this node would have if `settings` replaced the `stored` dynamic settings.
 
-        `stored` may have an unusable value that the node is ignoring. If `settings` leaves that value unchanged, this
-        method ignores it too. Otherwise the unusable value would block every change to other settings.
+        `stored` may have an unusable value that the node is ignoring. That value must not block changes to other
+        settings. So this method ignores the value too, as long as `settings` leaves it unchanged.
         """
         settings = {
             name: text

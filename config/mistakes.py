@@ -1,7 +1,8 @@
 """Detects likely mistakes in a properties file: misspelt keys, shell syntax or another format, quoted values.
 
-Like Apache Kafka, the node ignores unknown keys and takes values literally. But it points out likely mistakes in a
-warning. If the configuration is invalid, it shows them as hints after the errors instead. Pure.
+Like Apache Kafka, the node ignores unknown keys and takes values literally. But the node warns about likely mistakes.
+If the configuration is invalid, the likely mistakes are instead shown as hints after the error messages. The functions
+here have no side effects.
 """
 
 from __future__ import annotations

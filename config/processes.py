@@ -11,8 +11,7 @@
 
 Without a server.properties, internal topics get Apache Kafka's default replication factor if there are enough nodes.
 
-If the user has not set a key, the node treats the value that this module derives for it as a default, not as the user's
-choice.
+A derived value counts as a built-in default, unless the user has set the same key.
 
 The functions are pure: they take a NodeConfig, and return settings. Apache Kafka has no counterpart.
 """
@@ -86,10 +85,10 @@ def check_processes(config: NodeConfig, count: int) -> None:
 
 
 def _with_controller_port(config: NodeConfig) -> list[Endpoint]:
-    """Returns all listeners, with new ports for the controller listeners.
+    """Returns the listeners to suggest to a user whose controller listener has no fixed port.
 
-    `serve --processes` gives each node ports that are 10 higher than those of the previous node. The new controller
-    ports are chosen so that they never collide with any node's broker or metrics port.
+    The broker listeners are unchanged. Each controller listener gets a port that is not a broker port or metrics port
+    of any node of `serve --processes`. If no such port is found, the listener gets port 0.
     """
     taken = {config.metrics_port % PORTS_APART, *(endpoint.port % PORTS_APART for endpoint in config.broker_listeners)}
     endpoints = list(config.broker_listeners)

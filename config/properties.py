@@ -270,8 +270,8 @@ class _Settings:
     def add_derived(self, derived: Iterable[str]) -> None:
         """Adds the `KEY=VALUE` settings that are computed for one node of `serve --processes`, such as its ports.
 
-        Only the values change, not the record of where each key was set (`sources`). So if the user never set a key,
-        its computed value counts as a built-in default.
+        A key that the user has set gets the computed value, but keeps its source (such as the file) in `sources`. A key
+        that the user has not set counts as a built-in default.
         """
         for each in derived:
             key, _, value = each.partition("=")

@@ -1,8 +1,9 @@
-"""Turns bitnami/kafka's variables for SASL users into settings.
+"""Translates the SASL users in bitnami/kafka's environment variables into settings.
 
-PLAIN users become the login modules of the listeners. SCRAM users become the first users of a new cluster. An explicit
-setting or a JAAS file always overrides these variables. A user is created only if a variable gives its password,
-because bitnami/kafka's default password is public. Messages name variables, and never their values.
+PLAIN users are written into the listeners' JAAS settings. SCRAM users are created when a new cluster is set up. An
+explicit setting or a JAAS file always overrides the variables. A user is created only if a variable gives its password,
+because bitnami/kafka's default password is public. Errors and warnings may contain a variable's name, but never its
+value.
 """
 
 from __future__ import annotations

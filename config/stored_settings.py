@@ -105,7 +105,7 @@ def _culprits(static: NodeConfig, settings: Mapping[StoredKey, str], problems: l
     The function tries these options:
 
     - Ignore any one stored setting.
-    - Ignore both values of a key that is stored twice: as a cluster default, and for this broker.
+    - If a key has both a cluster default and a value for this broker, ignore both.
 
     Among the options that resolve the contradiction, it picks the one that causes the fewest new contradictions. The
     result is empty if no option helps, for example because the contradiction is within server.properties.

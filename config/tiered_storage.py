@@ -156,9 +156,9 @@ TUNING_KEYS: Final = (
 
 @cache
 def plugin_keys() -> dict[str, ConfigKey]:
-    """Returns the definitions of the keys of Aiven's plug-in, by name without the prefix.
+    """Returns the definition of each setting of Aiven's tiered storage plug-in, by name without the plug-in's prefix.
 
-    The definitions are parsed on first use, so only if a node's settings have keys of the plug-in.
+    The definitions are parsed on first use. So a node without such settings never parses them.
     """
     tuning = "".join(f"{name} | STRING | null |  | LOW | none\n    It tunes Aiven's plug-in.\n" for name in TUNING_KEYS)
     return parse_table(PLUGIN_TABLE + tuning, "read-only")

@@ -17,8 +17,8 @@ class Expiry(NamedTuple):
     lifetime_ms: int | None = None
     """The length of the certificate's validity period, or None for a CA certificate.
 
-    The key store's own certificate may be short-lived and renewed automatically. The expiry warning for a short-lived
-    certificate therefore starts closer to its expiry. That way, no warning appears as long as renewal works.
+    The lifetime decides how early a warning about the expiry begins. A short-lived certificate may be renewed
+    automatically, and should cause no warning as long as renewal works. So a short lifetime means a later warning.
     """
 
 
@@ -28,8 +28,9 @@ def find_expiries(stores: Stores) -> tuple[Expiry, ...]:
     A trust store often holds expired CAs that nobody uses, or both the old and the renewed certificate of a CA. Such
     certificates must not cause a warning. So only these CA certificates count as required:
 
-    - For each issuer in the key's chain, that issuer's newest certificate.
-    - The trust store's certificate that expires last, because after that the store trusts nobody.
+    - The certificates that link the key store's certificate to a trusted CA, including that CA's certificate. If the
+      trust store has several certificates of that CA, only the one that expires last counts.
+    - The last certificate to expire in the whole trust store, because after that the store trusts nobody.
     """
     return _find_expiries(tuple(stores.key.certificates if stores.key else ()), tuple(stores.trusted or ()))
 

@@ -220,9 +220,9 @@ def _binary_entries(content: bytes, password: str, key_password: str | None, now
 def _by_preference(keys: Sequence[JksKey | Pkcs12Key], now_ms: int) -> Sequence[JksKey | Pkcs12Key]:
     """Sorts a store's keys by preference: keys with a currently valid certificate come first.
 
-    Ties are broken by Java's order of aliases.
+    Keys of equal preference are in the order in which a Java HashMap would list their aliases.
 
-    Java itself does not check whether a certificate is valid. Counterpart: SunX509KeyManagerImpl.
+    Counterpart: SunX509KeyManagerImpl, which ignores the validity of certificates when it chooses a key.
     """
     in_order, now = hash_order(keys, lambda key: key.name.lower()), datetime.fromtimestamp(now_ms / 1000, UTC)
     if len(in_order) <= 1:

@@ -1,9 +1,12 @@
 """Repairs a metadata log if the node may do so on its own. Also supplies the cluster metadata for repairing other logs.
 
-    a valid snapshot covers the damage     the damaged files are removed
-    the node is only an observer           the whole log is removed, and fetched from the controllers
-    the node is the only controller        the readable records become a new snapshot, where the log starts
-    there are other controllers            no repair: a quorum must not forget committed records
+The first of these cases that applies decides the repair:
+
+- The node is only an observer. The whole log is removed, and the node fetches it from the controllers.
+- A valid snapshot covers the damage. The damaged files are removed.
+- The node is the only controller. The readable records are written to a new snapshot, and the log restarts after that
+  snapshot.
+- There are other controllers. The log is not repaired, because a quorum must not forget committed records.
 
 The third case can lose metadata. If a topic's records in the metadata log are lost but its folders exist, the new
 snapshot recreates the topic. Its settings are unknown, so it keeps all its data until it is reconfigured. Other topics
@@ -114,8 +117,8 @@ def _is_only_voter(metadata: SalvagedMetadata, node_id: int) -> bool:
 class MetadataStep:
     """A repair step that changes the files of the metadata log.
 
-    The step backs up the files, and then calls the function `repair`. Finally it opens and closes the log, as a node's
-    start and clean shutdown would.
+    The step backs up the files, and then calls the function `repair`. If `now_ms` is given, it finally opens and closes
+    the log, as a node's start and clean shutdown would.
     """
 
     def __init__(
@@ -247,9 +250,9 @@ class _Planner:
 
         The result always includes the damaged snapshots.
 
-        A damaged segment can be deleted only if a valid snapshot covers all its records. The log then starts at the
-        segment after the last damaged one. So the result also includes all segments and snapshots from before that new
-        start.
+        A damaged segment can be deleted only if a valid snapshot covers all its records. Deleting that segment alone
+        would leave a gap in the log. So the result also includes all earlier segments, and the snapshots that end
+        before the first remaining segment.
         """
         metadata = self._metadata
         if metadata.is_beginning_lost or metadata.left_out or metadata.lacks_committed_end:
@@ -381,10 +384,13 @@ class _Planner:
         return delta.apply(MetadataProvenance()), restored
 
     def _may_have_lost_settings(self) -> bool:
-        """Whether the damaged metadata log may have lost topic settings that keep records from being deleted.
+        """Whether the damage to the metadata log may have destroyed any topic's retention settings.
 
-        Any topic that is still in the metadata may have lost its retention settings. And if the cluster uses tiered
-        storage, a tiered topic may have vanished from the metadata together with its settings.
+        This is assumed in two cases:
+
+        - The readable metadata has at least one topic. The lost records may have held that topic's settings.
+        - The cluster uses tiered storage. A tiered topic may have vanished from the metadata together with its
+          settings.
         """
         return bool(self._metadata.image.topics.by_id) or self._has_tiering()
 
@@ -394,9 +400,9 @@ class _Planner:
     def _tiered_topics(self) -> set[str]:
         """Returns the topics that use tiered storage.
 
-        The topics' settings may be lost, so this method looks at the logs' files instead. A log counts as tiered if its
-        log start offset and its leader epoch checkpoint both begin before its first local segment. That shows that its
-        oldest records are in tiered storage.
+        The topics' settings may be lost, so this method looks in each log's files for signs that older records are in
+        tiered storage. For example, the first local segment begins at offset 500. The log then counts as tiered if its
+        log start offset is below 500, and its leader epoch checkpoint has an entry below 500 too.
         """
         topics = set()
         has_tiering = self._has_tiering()

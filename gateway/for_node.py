@@ -70,8 +70,8 @@ class LaunchSpec(msgspec.Struct):
     advertised: list[tuple[str, int]] = []
     """The advertised address of the Kafka listener through which the gateway reaches its own node.
 
-    Metadata responses give this address for the node. Whenever a Kafka client in the gateway would connect to this
-    address, it connects to the bootstrap address from the field `client` instead.
+    The gateway's Kafka clients get this address from Metadata responses, but do not connect to it. They connect to the
+    first address in `client["bootstrap.servers"]` instead.
     """
     client_addresses: list[tuple[str, int]] = []
     """The advertised addresses that the console may suggest to its users, the preferred one first.

@@ -123,11 +123,11 @@ Kafka do not.
 SERIES_CLIENT_ID: Final = "barnabas-series"
 """The client id that a client uses to read a broker's time series.
 
-Time series are read through Barnabas's private API. A broker advertises that API to this client id only if the broker
-records time series. So the ApiVersions response tells the client whether it can ask for them.
+Time series are read through Barnabas's private API. A broker lists that API in its ApiVersions response to this client
+id only if the broker records time series. So the client learns from that response whether it can ask for time series.
 
-PRIVATE_CLIENT_ID would not tell the client that. A broker of release 0.6 advertises the API to PRIVATE_CLIENT_ID, but
-does not know the time series call, and would report the call as an access denial.
+A separate client id is needed because of release 0.6. Its brokers list the private API for PRIVATE_CLIENT_ID, but do
+not know the time series call. They would report that call as an access denial.
 """
 NODE_SOFTWARE: Final = "barnabas-node"
 """The client software name with which Barnabas nodes identify themselves in ApiVersions.

@@ -1,4 +1,4 @@
-"""The wire types of message fields, as written in the second half of a field's annotation.
+"""The wire types of message fields. A field names its wire type in the second argument of `Annotated`:
 
     committed_leader_epoch: Annotated[int, Int32("6+", ignorable=True)] = -1
 

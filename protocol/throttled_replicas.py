@@ -4,13 +4,14 @@ throttles.
 A throttle has two parts: rates in the brokers' settings, and lists of throttled replicas in the topics' settings. Each
 list entry has the form PARTITION:BROKER.
 
-`barnabas cluster reassign` adds the entry `MARK`, which names no real broker, to the lists that it sets. When the
-reassignment ends, the controller removes the marked lists, and the rates of the brokers in those lists.
+When a Barnabas command throttles a reassignment, the command marks each topic by adding the entry `MARK` to the topic's
+list of throttled leaders. `MARK` names no real broker. When the reassignment ends, the controller removes the lists of
+the marked topics, and the rates of the brokers in those lists.
 
-If a user had set a broker's rates before the reassignment, those rates must stay. The command then adds a `KEEPS_RATES`
-entry for that broker, and leaves `MARK` out. The reason is that an older controller does not know `KEEPS_RATES`: if it
-saw `MARK`, it would remove the user's rates. Without `MARK`, an older controller removes nothing, and the command
-cleans up instead.
+A user may have set a broker's rates before the reassignment, and those rates must stay. In that case, commands such as
+`rebalance` mark the topic with a `KEEPS_RATES` entry for that broker instead of `MARK`. Adding both entries would be
+unsafe: an older controller knows only `MARK`, and would remove the user's rates. Without `MARK`, an older controller
+removes nothing, and the command removes its own throttle.
 """
 
 from __future__ import annotations

@@ -30,8 +30,8 @@ class AddressBook:
     def resolve(self, node: Node) -> Node:
         """Returns `node` with the address to try next.
 
-        The result has the node's address from this address book. But `node` is returned unchanged if the book has no
-        address for it, or if the last request to the book's address failed.
+        The node's extra address is preferred. If the node has no extra address, or the last request to the extra
+        address failed, `node` is returned unchanged.
         """
         address = self._addresses.get(node.id)
         return node if address is None or node.id in self._failed else Node(node.id, *address)

@@ -1,6 +1,7 @@
 """Tracks which peers can be sent a request.
 
-At most one request is in flight to each peer, and a failure causes a backoff. Bootstrap servers are tried round-robin.
+At most one request is in flight to each peer, and a failure causes a backoff. The search for a ready bootstrap server
+starts at a random position in the list.
 
 Counterpart in Kafka: RequestManager. A peer for which no state is stored is ready for a request.
 """

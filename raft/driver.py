@@ -798,9 +798,10 @@ class RaftDriver:
         """Stores the committed offset on disk. After a restart, this node refuses to truncate the log below that
         offset.
 
-        In a quorum of one, the stored offset does not include the NoOpRecords at the end of the log. An idle controller
-        keeps writing NoOpRecords, so a copy of its directory can easily lack the newest ones. If the stored offset
-        included them, a node that starts from the copy would report lost records, although no metadata is missing.
+        In a quorum of one, the stored offset does not count the NoOpRecords at the end of the log. Even an idle
+        controller keeps appending NoOpRecords. If an operator copies the running node's directory, the copy may miss
+        the newest of them. A stored offset beyond the end of the copied log would make a node report lost records,
+        although no metadata is missing.
         """
         quorum = self._started
         if not quorum.installing:

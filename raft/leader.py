@@ -171,10 +171,12 @@ class Leader:
         return [self.observers[key] for key in sorted(self.observers, key=lambda key: (key.id, key.wire_directory_id))]
 
     def duplicate_directories(self, key: ReplicaKey) -> tuple[Uuid | None, Uuid | None] | None:
-        """Records the directory id of a fetch, to detect two processes that share one node id.
+        """Detects two processes that share one node id. Call this with the replica key of each fetch.
 
-        Two such processes fetch alternately, so the leader sees the directory ids A, B, A for one node id. The result
-        is then (A, B), and otherwise None. A node that has got a new disk fetches with A, B, B, and is not reported.
+        Returns the directory ids of both processes, or None if no duplicate is detected.
+
+        Two such processes take turns to fetch, so the leader sees the directory ids A, B, A for one node id. A node
+        whose disk was replaced fetches with A, B, B instead, and is not reported.
         """
         latest, before = self._directories.get(key.id, (None, None))
         if key.directory_id == latest or len(self._directories) > TRACKED_DIRECTORIES_MAX:

@@ -220,10 +220,11 @@ class ListenerContext:
             self._listener.on_leader_change(leader.leader_id, leader.epoch)
 
     async def _load_snapshot(self) -> bool:
-        """Moves the listener to a position from which it can read the log. Returns False if no move was needed.
+        """Gives the listener the latest snapshot if the listener is new, or if its next record has been deleted.
 
-        A move is needed if the listener is new, or if its next record has been deleted. The listener gets the latest
-        snapshot, and continues after it. If there is no snapshot, the listener starts at offset 0.
+        The listener then continues after the snapshot. If there is no snapshot, the listener starts at offset 0.
+
+        Returns False if the listener can already read its next record from the log, and True otherwise.
         """
         if self.next_offset >= max(0, self._source.log_start_offset):
             return False

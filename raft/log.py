@@ -330,7 +330,7 @@ class ReplicatedLog(Protocol):
         ...
 
     def take_committed_sync(self) -> Callable[[], None] | None:
-        """Returns a function that syncs the file with the committed offset, or None if no sync is needed.
+        """Returns a function that syncs the file in which the committed offset is stored, or None if no sync is needed.
 
         A sync is needed only if the offset has advanced past a record that changes metadata. The function may run in
         any thread.
@@ -338,11 +338,12 @@ class ReplicatedLog(Protocol):
         ...
 
     def release_idle_end(self, offset: int) -> bool:
-        """Prepares to truncate committed records from `offset` on, and returns whether that is allowed.
+        """Returns whether the records from `offset` on may be truncated although some are committed. If so, it also
+        prepares the truncation.
 
-        The truncation is allowed only if all these records are readable and change no metadata, as with NoOpRecords. In
-        that case, this method updates the stored committed offset and the snapshots, so that neither includes these
-        records any more. This method blocks on the disk.
+        This is needed when a new leader lacks these records. They may be truncated only if they are all readable and
+        change no metadata, like NoOpRecords. To prepare, this method stores `offset` as the committed offset, and
+        deletes the snapshots that end after `offset`. This method blocks on the disk.
         """
         ...
 

@@ -383,7 +383,8 @@ def _voter_of(request: UpdateRaftVoterRequest) -> VoterNode:
 def maybe_update_voter(quorum: Quorum, follower: Follower) -> float | None:
     """Sends UpdateRaftVoter to the leader if this voter's endpoints or supported versions have changed.
 
-    Returns when to poll again. Returns None if no update is due, and the caller then sends a fetch instead.
+    Returns the time at which to call this function again, or None if no request was sent. After None, the caller sends
+    a fetch instead.
     """
     if quorum.now.ms < follower.update_voter_at_ms:
         return None
@@ -494,11 +495,11 @@ def on_remove_voter_response(quorum: Quorum, response: RemoveRaftVoterResponse) 
 
 
 def _on_join_response(code: int, expected: tuple[ErrorCode, ...]) -> bool:
-    """Handles the error `code` of the leader's response to this node's automatic request to join the voters.
+    """Handles the leader's response to an AddRaftVoter or RemoveRaftVoter request that `maybe_join` has sent.
 
-    Returns True on success, and also for the normal errors in `expected`, such as a busy leader. After a normal error,
-    this node simply asks again later. Any other error is logged, and the result is False, which tells the caller to
-    back off.
+    Returns True if the response's error `code` is NONE or is in `expected`. The expected errors are harmless, such as
+    the timeout from a busy leader, and this node simply asks again later. For any other error, the function logs a
+    warning and returns False, which tells the caller to back off.
     """
     error = error_code(code)
     if error == ErrorCode.NONE or error in expected:

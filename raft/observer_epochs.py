@@ -7,11 +7,11 @@ observer cannot, and would wait silently until the quorum happens to reach epoch
 So the observer sends its epoch in a tagged field. The leader steps down and moves to that epoch, which Raft always
 allows. The next leader accepts the observer's fetches, and the two logs are compared as usual (`committed_records.py`).
 
-This does no harm if no disk was restored. An observer learns its epochs from voters, so a later epoch then means that
-the leader has already been replaced.
+Stepping down is also harmless if no disk was restored. An observer learns its epochs from voters. So if the observer is
+ahead of the leader, some voter is ahead too, and the leader is already out of date.
 
-Observers that run Apache Kafka or an earlier release do not send the field, and so keep waiting. That is safer for
-them, because they would otherwise truncate their log to follow the diverged leader.
+Observers that run Apache Kafka or an earlier Barnabas release do not send the field, and so keep waiting. Waiting is
+safer for those observers: if they rejoined, they would truncate their logs to match the restored leader's log.
 """
 
 from __future__ import annotations

@@ -8,8 +8,12 @@ To reveal the mistake, each voter adds two things to its requests: its committed
 that set applies. The restored node compares this offset with the offset at which it became the only voter. The
 request's offset is higher, which shows that the quorum has grown since, and the node stops.
 
-A node that really is the only voter is never stopped. A former voter sends an offset from before its own removal, which
-is lower. A voter that is still being added is not yet in a committed set. Apache Kafka has no counterpart.
+A node that really is the only voter can get requests too, but they never stop it:
+
+- A former voter sends an offset from before its own removal. That offset is too low to stop the node.
+- A voter that is still being added is not yet in any committed voter set.
+
+Apache Kafka has no counterpart.
 """
 
 from __future__ import annotations
@@ -71,7 +75,7 @@ def has_grown(own: ReplicaKey, voters: VoterSet, since_offset: int, theirs: Comm
 
     This node (`own`) believes that it has been the only voter since the log offset `since_offset`. `theirs` is the
     committed voter set that the peer has sent. The quorum has grown if `theirs` is from a later offset, and lists this
-    node together with other voters.
+    node together with other voters. But `theirs` is ignored if it lists a voter that was declared lost.
     """
     if any(key in voters.removed for key in theirs.keys):
         return False  # Voters that were declared lost may have continued by themselves.

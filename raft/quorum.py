@@ -196,8 +196,8 @@ class Quorum:
     def may_start_election(self) -> bool:
         """Whether this node may start an election.
 
-        Only a voter may. A removed voter counts as a voter until it knows that its removal is committed. Even a voter
-        may not start an election in these two cases:
+        The node must be a voter. A removed voter still counts as a voter until it knows that its removal is committed.
+        The result is always False in these two cases:
 
         - The node's log has lost records.
         - The node's log is empty, and the node is not allowed to create the cluster.

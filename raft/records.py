@@ -1,14 +1,17 @@
 """The records of a metadata log: batches of metadata records, and the control batches that Raft itself writes.
 
-    LEADER_CHANGE    opens an epoch: the leader, the voters, and the granting voters (KIP-595)
-    KRAFT_VERSION    the level of kraft.version from here on } both are written at the first start after formatting, and
-    KRAFT_VOTERS     the voters from here on (KIP-853)       } whenever they change
-    SNAPSHOT_HEADER  opens a snapshot: the timestamp of the last record that it contains (KIP-630)
+A control batch contains only control records, which have these types:
+
+    LEADER_CHANGE    opens an epoch, and names the leader, the voters, and those who voted for the leader (KIP-595)
+    KRAFT_VERSION    sets the level of kraft.version
+    KRAFT_VOTERS     sets the voters (KIP-853)
+    SNAPSHOT_HEADER  opens a snapshot, and has the timestamp of the last record in the snapshot (KIP-630)
     SNAPSHOT_FOOTER  closes a snapshot, which is incomplete without it
 
-A control batch carries nothing else. Offsets and leader epoch are filled in when a batch is built; nothing is
-compressed, as in Kafka. Counterparts in Kafka: ControlRecord, BatchAccumulator, BatchBuilder, RecordsIterator,
-VoterSet.toVotersRecord.
+KRAFT_VERSION and KRAFT_VOTERS are written at the first start after formatting, and again when their values change.
+
+A batch gets its offsets and leader epoch when it is built. As in Kafka, batches are not compressed. Counterparts in
+Kafka: ControlRecord, BatchAccumulator, BatchBuilder, RecordsIterator, VoterSet.toVotersRecord.
 """
 
 from __future__ import annotations

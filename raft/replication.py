@@ -329,13 +329,13 @@ def on_fetch_response(quorum: Quorum, event: ResponseArrived, response: FetchRes
 def _on_duplicate_id(quorum: Quorum, node: Node, epoch: int, error: ErrorCode) -> bool:
     """Handles a fetch response that names this node's id as the leader, although this node is not the leader.
 
-    There are two possible causes. Another process may be running with the same node id. Or this node was the leader
+    There are two possible causes. Another process with the same node id may be the leader. Or this node was the leader
     before it lost its disk, and no new leader has been elected yet. Kafka exits in both cases.
 
-    If the response comes from the leader itself, a second process with this node's id is running, and
-    DuplicateNodeIdError is raised.
+    If the responding process is itself the leader, the first cause is proven. This function then raises
+    DuplicateNodeIdError.
 
-    A response from any other node fits both causes. So this node tries to get a response from the leader, in case one
+    A response from a non-leader fits both causes. So this node tries to get a response from the leader, in case one
     exists. It puts the reported `epoch` into its next fetches, so that the leader will accept them.
     """
     config = quorum.config

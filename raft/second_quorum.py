@@ -4,8 +4,8 @@ Suppose that a voter loses its disk, and is formatted with `--standalone` again.
 and a new directory id, and elects itself. The other voters still send requests to its address. If they accepted it as
 their leader, they would truncate all metadata.
 
-Their requests show that they know the controller's node id with the old directory id. The controller rejects such
-requests, without adopting the sender's epoch or revealing its own. This needs no stored state, and so works across
+The requests of the other voters still name the old directory id. The newly formatted controller rejects such requests,
+without adopting the sender's epoch or revealing its own. This check needs no stored state, and so works across
 restarts.
 """
 
@@ -41,13 +41,15 @@ _RESPONSES: Final[dict[type[Message], Callable[..., Message]]] = {
 
 
 def add_known_voters(quorum: Quorum, request: Message) -> Message:
-    """Adds two tagged fields to an outgoing Raft request.
+    """Adds up to two tagged fields to an outgoing Raft request.
 
     A receiver may wrongly believe that it is the only voter. These fields let it detect the mistake:
 
-    - The voters that this node knows, with their directory ids. This field is left out of Vote and BeginQuorumEpoch
-      requests, which already have the receiver's directory id.
-    - This node's committed voter set.
+    - KNOWN_VOTERS is the sender's latest voter set, with directory ids. It shows whether the sender expects the
+      receiver to have another disk. Vote and BeginQuorumEpoch requests omit this field, because they already have the
+      receiver's directory id.
+    - COMMITTED_VOTERS is the sender's last committed voter set. It shows whether the quorum has gained voters without
+      the receiver's knowledge.
     """
     needs_tag = isinstance(request, EndQuorumEpochRequest | FetchRequest | UpdateRaftVoterRequest)
     if needs_tag and quorum.membership.is_reconfiguration_supported:
@@ -58,11 +60,11 @@ def add_known_voters(quorum: Quorum, request: Message) -> Message:
 
 
 def check_request(quorum: Quorum, request: Message) -> Message | None:
-    """Checks whether a request comes from another quorum with the same cluster id. Only a node that is its own quorum's
-    only voter makes this check.
+    """Checks whether a request comes from another quorum with the same cluster id. The check applies only if this node
+    is a sole voter.
 
-    A request comes from another quorum if its sender knows this node's id with a different directory id. The outcomes
-    are:
+    A request says which directory id the sender expects this node to have. If this node has a different directory id,
+    the request comes from another quorum. The outcomes are:
 
     - The request is not from another quorum: returns None.
     - The other quorum's leader announces itself (BeginQuorumEpoch): raises OutdatedVoterError, which stops this node.

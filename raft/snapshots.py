@@ -4,12 +4,17 @@
     OFFSET-EPOCH.checkpoint.part   being written (Kafka puts a random infix before the suffix); discarded after a crash
     OFFSET-EPOCH.checkpoint.deleted
 
-A snapshot is a log of its own, with offsets from 0 and the epoch that is in its file name. It consists of a control
-batch with SNAPSHOT_HEADER and, from kraft.version 1 on, KRAFT_VERSION and KRAFT_VOTERS; batches of metadata records; a
-control batch with SNAPSHOT_FOOTER. It covers only records below the high watermark, so all of it is committed. The one
-exception is 0-0, the bootstrap snapshot, which formatting writes. That snapshot's records take effect only once a
-controller has appended them to the log. Counterparts in Kafka: Snapshots, RecordsSnapshotWriter, RecordsSnapshotReader
-(KIP-630, KIP-853).
+A snapshot is a log of its own, with offsets from 0 and the epoch that is in its file name. It has three parts:
+
+1. A control batch with SNAPSHOT_HEADER. From kraft.version 1 on, this batch also has KRAFT_VERSION and KRAFT_VOTERS.
+2. Batches of metadata records.
+3. A control batch with SNAPSHOT_FOOTER.
+
+A snapshot covers only records below the high watermark, so all of it is committed. The one exception is 0-0, the
+bootstrap snapshot, which formatting writes. That snapshot's records take effect only once a controller has appended
+them to the log.
+
+Counterparts in Kafka: Snapshots, RecordsSnapshotWriter, RecordsSnapshotReader (KIP-630, KIP-853).
 """
 
 from __future__ import annotations

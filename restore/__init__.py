@@ -11,6 +11,6 @@ A controller that starts with a backup URL but without data may have lost its di
 in place of the old one. So if the URL holds a backup, or cannot be read, the controller waits to join a running cluster
 (broker/node/new_cluster.py).
 
-A single-node cluster is the exception: once its node is formatted, it may start empty despite a backup. But that node
-waits too if the backup lists several brokers, or if the backup's encryption secret is wrong or missing.
+A formatted single-node cluster normally does not wait: it starts empty even if there is a backup. It waits only if the
+backup lists several brokers, or if the backup's encryption secret is wrong or missing.
 """

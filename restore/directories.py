@@ -1,4 +1,6 @@
-"""Writes a restored node's files that belong to no partition.
+"""Writes the files that a restored node needs in addition to its partitions' logs.
+
+A restore writes a node's directories in this order:
 
     restore-in-progress        the plan, and how far the download is; a node does not start while it exists
     the partitions' folders
@@ -7,8 +9,7 @@
     restore-generation         on other nodes: the id of the restore
     meta.properties
 
-The files are written in this order, and restore-in-progress is removed last. So a restore can be interrupted anywhere,
-and run again.
+Finally, restore-in-progress is removed. So a restore can be interrupted anywhere, and run again.
 """
 
 from __future__ import annotations

@@ -77,9 +77,9 @@ def build_log(
     """Turns a partition's downloaded files into a complete, synced log. Raises DamagedLogError if log recovery rejects
     any downloaded batch.
 
-    In an incomplete backup point, some partitions have older data than the rest. `stale_ends` has the log end offsets
-    of these older partitions. If a group has committed an offset beyond one of these log ends, the restore lowers the
-    committed offset to the log end.
+    `stale_ends` is used only for the internal topics that store the offsets of groups. In an incomplete backup point,
+    some partitions have older data than the rest, and `stale_ends` has their log end offsets. A group's offset may lie
+    beyond the end of such a partition. The restore then lowers the group's offset to that log end offset.
 
     If lost offsets force the restore to abort a transaction, the transaction is added to `losses`.
     """
@@ -178,7 +178,8 @@ def _reset_sequences(log: Log) -> None:
     batches, so the producer's next batch seems to skip sequence numbers. A broker would reject that batch as out of
     order, but accepts any sequence number from a producer that it does not know.
 
-    Each other replica of the partition removes these producers when it becomes the leader.
+    A replica that copies or replays the log learns of these producers again. `Replica.become_leader` therefore repeats
+    the removal.
     """
     state = log.producer_state
     if state.producers:

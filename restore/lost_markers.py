@@ -32,10 +32,11 @@ def abort_transactions_at_gaps(
 ) -> Iterator[tuple[int, Loss]]:
     """Aborts each transaction whose commit or abort marker may be among the `missing` offsets.
 
-    These are the transactions that are open where a range of missing offsets begins. The producer's next marker in the
-    log is rewritten as an abort marker. If there is no next marker, the caller must append one.
+    A transaction is affected if it is still open at the start of a range of missing offsets. This function finds the
+    next marker of that transaction's producer, and rewrites it as an abort marker. If the log has no such marker, the
+    caller must append an abort marker.
 
-    Yields (producer id, loss) for each of these transactions.
+    For each affected transaction, yields the producer id and a `Loss` with the transaction's offset range.
 
     `open_before` has the open transactions that began in the log's remote part (in tiered storage). It maps each
     producer id to the transaction's first offset.

@@ -210,8 +210,8 @@ def _without_retention(values: Mapping[str, str]) -> dict[str, str]:
     """Returns a topic's settings with retention turned off, so that a cluster that is restored as a read-only copy
     keeps all its records.
 
-    The copy shares its tiered segments with the original cluster. So uploads to tiered storage are turned off too. Then
-    even Apache Kafka, if it is run on the copy, does not change those segments.
+    Uploads to tiered storage are turned off too, because the copy shares its tiered segments with the original cluster.
+    Someone might run Apache Kafka on the copy. These topic settings also keep Kafka from changing the shared segments.
     """
     kept = {name: value for name, value in values.items() if not name.startswith("local.retention.")}
     if _is_tiered(values):

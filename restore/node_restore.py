@@ -93,11 +93,11 @@ class NodeRestore:
         self.losses = Losses(skips_damage=skips_damage)
         self._holes: dict[str, list[Hole]] = {}
         self._may_repeat_writes = False
-        """Whether this download may be writing bytes that an interrupted attempt has already written. True from the
-        moment when the download resumes until its first sync.
+        """Whether this download has resumed an interrupted attempt, and has not synced its files yet.
 
-        The interrupted attempt may have failed to sync these bytes. After a failed sync, a second sync can succeed
-        without making the data durable. So while this is True, the data is also read back from the disk after the sync.
+        During that time, the download may write bytes that the interrupted attempt has already written. That attempt
+        may have failed to sync these bytes. After a failed sync, a second sync can succeed without making the data
+        durable. So the download's first sync also reads the data back from the disk.
         """
         self._logs = _spread(list(self._led_logs(image)), node.config.log_dirs)
         self._reads = list(plan_reads(self._destinations()))
@@ -160,13 +160,13 @@ class NodeRestore:
     def begin(self, interrupted: Progress | None, attempt: str) -> None:
         """Prepares the node's directories for the download.
 
-        If the directories hold an interrupted restore, its download is resumed under three conditions:
+        The directories may hold an interrupted attempt to restore. Its download is resumed if all of these are true:
 
-        - It had the same plan.
-        - It assigned the same bytes to the same files.
-        - It has skipped no damaged records, or this restore may skip damage too.
+        - Both attempts have the same plan.
+        - Both attempts assign the same bytes to the same files.
+        - If the interrupted attempt has skipped damaged records, the new attempt is allowed to skip damage too.
 
-        Otherwise its files are removed, and the download starts over.
+        Otherwise the files of the interrupted attempt are removed, and the download starts over.
         """
         digest = hashlib.sha256(repr([log.directory for log in self._logs]).encode())
         for read in self._reads:

@@ -23,8 +23,7 @@ class LackingSettings(NamedTuple):
     for_start: dict[str, str]
     """The settings that `barnabas restore` adds as `--override` options when it prints the command to start the node.
 
-    These are the retention and durability values that make the node as safe as the original cluster (`safer`). A
-    setting is left out if the user has set it in this node's configuration.
+    This is the field `safer`, without the settings that the user has set in this node's configuration.
     """
     others: list[str]
     """The settings that the original cluster had but this node lacks, each as KEY=VALUE. For a secret, only KEY is

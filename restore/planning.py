@@ -8,8 +8,8 @@ The first node to be restored takes over the backup by writing the next backup p
 *generation* (the points written by one cluster), so the original cluster can no longer write to the backup. The point
 also contains the plan, which the other nodes read when they are restored.
 
-When a node's restore is complete, it writes the object `restores/GENERATION/NODE` to the backup. If the same node is
-restored again, it finds that object, and makes a new plan instead of reusing the old one. So the second restore gets
+When a node's restore is complete, the restore writes the marker object `restores/GENERATION/NODE` to the backup. A
+second restore of the same node finds the marker, and makes a new plan instead of reusing the old plan. The new plan has
 higher epochs and ids, even if the first restored cluster has never written a point.
 
 A restore that makes a copy of the cluster writes nothing to the backup. Its plan is derived from the point, so all
@@ -161,12 +161,12 @@ class Planner:
         """Returns the number of the backup point from which to read the records for `plan`. Returns None if no suitable
         point is left.
 
-        Normally the result is `plan.point`. But nodes are restored one by one, and the first nodes may already be
-        running. They may have deleted `plan.point` because it has expired. The result is then the number of a copy of
-        that point, which the first node's restore has appended to the backup.
+        Normally the result is `plan.point`. But nodes are restored one by one, and the nodes that are already running
+        may have deleted that point as expired. The restore of the first node has appended a copy of the point to the
+        backup. So the result is then the number of the copy.
 
-        The copy does not expire while a node still needs it. It can expire only after the cluster has written a newer
-        point with current data for all partitions, and that requires every partition to be restored.
+        The copy outlasts the restore. It can expire only after the cluster has written a newer point with current data
+        for all partitions. The cluster cannot write such a point until every partition is restored.
         """
         latest = self._latest
         if plan.point >= latest.oldest:

@@ -22,8 +22,9 @@ def raised_ids(records: Iterable[Record], earlier: Mapping[str, int]) -> dict[st
     Each value is the highest known id plus SCHEMA_ID_GAP. Known ids come from two sources:
 
     - `records` are the records of the registry's topic, in any order.
-    - `earlier` is what this function returned in the previous restore. That restore wrote these ids to the registry's
-      topic. But they are missing from `records` if the cluster was lost again before the topic was backed up.
+    - `earlier` is this function's result from the previous restore. That restore wrote the result to the registry's
+      topic, so `records` normally includes it. `earlier` matters if the restored cluster was lost before it had backed
+      up that topic.
     """
     state = State(Config())
     for record in records:

@@ -62,8 +62,8 @@ class BackupPoint:
     def read(self, reads: Iterable[Read[T]]) -> Iterator[list[tuple[RangeContent, T]]]:
         """Runs read requests against the object store, and yields one list for each request.
 
-        One request covers one or more backed-up ranges of batches. In the request, each range comes with a value that
-        says where its bytes go. The list has a pair for each range: (the range's checked content, that same value).
+        A request covers one or more backed-up ranges of batches. The caller attaches a destination of type `T` to each
+        range, such as the range's partition. The list has one pair for each range: (checked content, destination).
         """
         return self.map(partial(read_ranges, self._store), reads)
 
@@ -92,8 +92,8 @@ def report_gaps(name: TopicIdPartition, backup: PartitionBackup, losses: Losses)
 def read_ranges(store: ObjectStore, read: Read[T]) -> list[tuple[RangeContent, T]]:
     """Runs one read request against the object store, and checks the data.
 
-    One request covers one or more backed-up ranges of batches. In `read`, each range comes with a value that says where
-    its bytes go. The result has a pair for each range: (the range's checked content, that same value).
+    A request covers one or more backed-up ranges of batches. The caller attaches a destination of type `T` to each
+    range, such as the range's partition. The result has one pair for each range: (checked content, destination).
 
     Damaged or missing data is reported in the content. StoreError is raised only if the store itself fails.
     """

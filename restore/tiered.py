@@ -7,10 +7,10 @@ epochs and the producer state of the last remote segment.
 A fork (an independent copy of the cluster) must not depend on remote segments, because the original cluster will delete
 them. So restoring a fork downloads the segments, and the fork's topics are no longer tiered.
 
-The remote segments are still there at restore time. A cluster deletes a segment only after the last backup point that
-needs the segment has expired. To find that point, the cluster compares times. Three events make these times misleading:
-an earlier point was restored, a restore was undone, or the clock went back by over a minute. After such an event, no
-segment is deleted until every point from before the event has expired.
+A cluster keeps a remote segment for as long as a backup point needs the segment. The cluster first only marks the
+segment for deletion, and deletes it once the oldest backup point is newer than that mark. This comparison of times is
+unreliable after three events: a restore of an earlier point, the undoing of a restore, and the clock going back by over
+a minute. After such an event, no segment is deleted until every point from before the event has expired.
 
 Segments that the original cluster uploaded after the restored point stay in the bucket unused.
 

@@ -1,9 +1,11 @@
 """Ends the transactions that were open at the backup point.
 
-A transaction in the state PREPARE_COMMIT is committed. All its records were acknowledged before it reached that state,
-so the backup point has them. Every other open transaction is aborted. Then all transactional ids are removed. This
-matters if a producer has outlived the original cluster. The backup has only the first part of its open transaction, so
-the producer must not be able to commit it.
+The restore commits each transaction in the state PREPARE_COMMIT. All records of such a transaction were acknowledged
+before it reached that state, so the backup point has them. The restore aborts every other open transaction.
+
+A producer of the original cluster may still be running, and may try to commit its open transaction in the restored
+cluster. But the backup has only the first part of that transaction. To make such a commit fail, the restore also
+removes all transactional ids.
 """
 
 from __future__ import annotations

@@ -4,14 +4,14 @@ Two things are checked:
 
 - Every retained backup point must be consistent with the previous one. The objects that it names must exist and have
   the recorded sizes.
-- The chosen point, or every point, is read with the same code as in a restore. This covers the records from which the
-  restore plan is made, the backed-up batches, and the remote segments.
+- The chosen point, or every point, is read with the same code as in a restore. This covers the backed-up batches and
+  the segments in tiered storage. It also covers the transaction states and schemas, which are needed to plan a restore.
 
 A running cluster may expire points during the check. That is not reported as damage. If the chosen point (by default
 the newest) expires, `verify` raises PointExpiredError, and the command starts over, at most twice.
 
-Only one full point and the points that build on it are in memory at a time. For example, in a simulated backup with 720
-points and 385,000 ranges of batches, planning the read requests took 215 MB of memory.
+To limit memory, the check loads only one full point and its incremental points at a time. In a simulated backup with
+720 points and 385,000 ranges of batches, planning the read requests took 215 MB.
 """
 
 from __future__ import annotations
@@ -129,9 +129,9 @@ class _Verifier:
         """Splits the backup's point numbers into runs, oldest first. A run is a full backup point and the incremental
         points that follow it.
 
-        The runs are found by going backwards: a point's header names the full point at which its run begins. If the
-        last point of a run is unreadable, that is recorded as a problem, and the point is left out. Any other
-        unreadable point stays in its run.
+        The search goes backwards, and reads only the last point of each run. That point's header says where the run
+        begins. If the point is unreadable, the search records a problem and tries the previous point instead. The
+        unreadable point then belongs to no run.
         """
         runs, number = [], self._latest.number
         while number >= self._latest.oldest:
@@ -227,10 +227,10 @@ class _Verifier:
     def _unread(
         self, partitions: Callable[[], Iterable[PartitionBackup]], *, is_full: bool = False
     ) -> Iterator[Read[None]]:
-        """Yields read requests for the partitions' backed-up byte ranges, skipping the ranges that are already
-        verified.
+        """Yields read requests for the partitions' backed-up byte ranges that have not been verified yet.
 
-        To limit memory, this handles one group of data objects at a time, and calls `partitions` again for each group.
+        There may be too many ranges to hold in memory. So this method goes through the partitions several times, and
+        each pass collects the ranges of only some of the backup's objects. It calls `partitions` once per pass.
         """
         before, after = self._read_ranges, dict[str, bytearray]()
         counts: Counter[str] = Counter()

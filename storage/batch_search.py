@@ -99,12 +99,13 @@ def end_of_batches(file: File, position: int, end: int, next_offset: int) -> tup
 
 
 def end_of_first_record(file: File, position: int, end: int, offset: int, wait: bool) -> int | None:
-    """Finds the first batch that is sure to contain a record at or after `offset`. Returns the file position where that
-    batch ends. Returns None if there is no such batch between the file positions `position` and `end`.
+    """Returns the file position up to which a reader must read to be sure of getting a record at or after `offset`.
 
-    Transaction markers do not count as records, so the search skips them. But a compacted log can have a long run of
-    markers, and skipping them all would be slow. So once the search has covered `_SEARCH_BYTES`, it accepts a marker
-    too.
+    The result is the end of a batch. It is None if no suitable batch lies between the file positions `position` and
+    `end`.
+
+    Within the first `_SEARCH_BYTES`, transaction markers are skipped. Beyond that, a marker counts as a record. This
+    limit keeps the search fast in a compacted log with a long run of markers.
 
     If `wait` is False, raises BlockingIOError instead of waiting for the disk.
     """

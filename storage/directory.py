@@ -1,15 +1,21 @@
 """The log manager: a node's log directories, with their logs, locks, checkpoints and failure handling.
 
-    .reserve                                              space for a full disk; see disk_space.py
-    meta.properties, .lock, .kafka_cleanshutdown          identity, lock, clean shutdown marker
-    recovery-point-offset-checkpoint, log-start-offset-checkpoint, replication-offset-checkpoint,
-    cleaner-offset-checkpoint, barnabas-segments          the last in manifest.py
-    <topic>-<partition>/                                  the logs; other names in directory_names.py
+A log directory contains:
 
-A folder is a log only if it has the files of one; see log_folders.py.
+    <topic>-<partition>/                  a log; directory_names.py describes the other folder names
+    meta.properties                       the ids of the cluster, the node and the directory
+    .lock                                 keeps other processes from using the directory
+    .kafka_cleanshutdown                  the clean shutdown marker
+    .reserve                              a placeholder that shrinks when the disk is full; see disk_space.py
+    barnabas-segments                     the list of each log's segments; see manifest.py
+    <kind>-offset-checkpoint              the checkpoints: recovery-point, log-start, replication and cleaner
 
-`LogDirectories` maps partitions to logs across all directories, except for the metadata log. It starts no threads:
-blocking work is returned as a job, which the caller runs on an executor and completes on the owner's thread.
+A folder counts as a log only if it contains a log's files; see log_folders.py.
+
+`LogDirectories` maps partitions to logs across all directories, except for the metadata log. It starts no threads, and
+returns blocking work as a job. The caller runs the job on an executor, and then hands the job back on the thread that
+owns `LogDirectories`.
+
 CheckpointJob and LoadJob write a directory's checkpoints, and must run in the order of their creation. So each
 directory has its own queue (lane) in the executor.
 
@@ -132,8 +138,8 @@ class LogDirectories:
         self.leftover_files: list[str] = []
         """The current paths of the stale segment files that were moved out of their logs' folders.
 
-        Such files appear when someone updates an old copy of a folder without deleting the removed segments; see
-        damage/leftover_segments.py.
+        For example, an operator copies a log with `rsync`, and retention then deletes a segment of the original. After
+        a second `rsync` without `--delete`, the copy still has that stale segment. See damage/leftover_segments.py.
         """
         self.foreign_folders: dict[str, str] = {}
         """Folders that are named like a partition but hold a user's files. Maps each path to the reason why the folder
@@ -144,9 +150,9 @@ class LogDirectories:
         other directory is available.
         """
         self.are_strays_logs = False
-        """Whether stray logs get folder names that look like a partition's: `...-stray-0` instead of `...-stray`.
+        """Whether the folder of a stray log is named `...-stray-0` instead of `...-stray`.
 
-        Kafka before 3.7 fails to start if it finds a `...-stray` folder.
+        Kafka before 3.7 fails to start if it finds a `...-stray` folder, but takes `...-stray-0` for an ordinary log.
         """
         self.corrupt: dict[TopicPartition, CorruptLogError] = {}
         """The partitions whose log could not be opened, with the error. Their log directories stay online."""
@@ -195,9 +201,9 @@ class LogDirectories:
     def _remove_stale_marker(self, directory: LogDirectory) -> None:
         """Removes the clean shutdown marker if the broker has run again since the marker was written.
 
-        For example, someone copies a stopped node's directory. The node starts again, and its files are copied to the
-        same place once more. The marker from the first copy is still there, and would make the logs open without
-        recovery.
+        For example, an operator copies a stopped node's directory, including the marker. Later the operator updates the
+        copy while the node is running. The copy now has logs that were not closed cleanly, but still has the old
+        marker. A node that started from the copy would wrongly skip log recovery.
         """
         marker = directory.file(checkpoints.CLEAN_SHUTDOWN)
         if self._files.exists(marker):
@@ -401,10 +407,10 @@ class LogDirectories:
             write_manifest(self._files, directory.path, epoch, directory.manifests)
 
     def set_broker_epoch(self, broker_epoch: int) -> None:
-        """Sets the broker epoch that is stored in each directory's saved list of segments (the manifest).
+        """Sets the broker epoch for reading and writing manifests. A manifest is a directory's saved list of segments.
 
-        Before loading the logs, pass the broker epoch of the node's last run. Only a manifest with that epoch is
-        trusted.
+        Each manifest is written with this epoch. When the logs are loaded, a manifest with any other epoch is ignored.
+        So pass the epoch of the node's last run before loading, and the new epoch once the broker has registered.
         """
         for directory in self.directories.values():
             directory.changes += directory.broker_epoch != broker_epoch and bool(directory.manifests)
@@ -636,10 +642,9 @@ class LogDirectories:
                 return
 
     def mark_duplicate_stray(self, now_ms: int) -> LogDirectory:
-        """Sets aside a log that has the same name as another log, by renaming its folder as stray.
+        """Removes the last log from `duplicate_logs`, and renames that log's folder as stray.
 
-        The log is the last one in `duplicate_logs`, and is removed from that list. Returns the log directory that holds
-        it.
+        Returns the log directory that holds the folder.
         """
         return self._rename_aside(self.duplicate_logs.pop(), DirectoryKind.STRAY, now_ms)
 
@@ -866,9 +871,8 @@ class LogDirectories:
         Returns a job that writes the lowered values to the checkpoints. Run it before `log.truncate_to(offset)`.
         Returns None if the checkpointed values are already low enough.
 
-        The values are lowered in memory right away too. All logs of a directory share the checkpoint files, which are
-        written from the values in memory. So a checkpoint written for another log, before this truncation, would
-        otherwise bring the old values back.
+        All logs of a directory share the checkpoint files, so a job for another log may rewrite the files before the
+        truncation. This method therefore also lowers the values in memory, from which every such job is created.
         """
         directory = self.of(log)
         point = log.truncation_point(offset)

@@ -49,8 +49,9 @@ def marked_name(
 ) -> str:
     """Returns the folder name for a deleted, stray or future log.
 
-    With `are_strays_logs`, a stray log's name ends with `-stray-0` instead of `-stray`. Apache Kafka before 3.7 fails
-    to start if it finds a `-stray` folder.
+    A stray log's name normally ends with `-stray`, but Apache Kafka before 3.7 fails to start if it finds such a
+    folder. If `are_strays_logs` is set, the name ends with `-stray-0` instead. Those Kafka versions read that name as
+    an ordinary log: partition 0 of an unknown topic.
     """
     suffix = f"-{topic_partition.partition}.{unique_id.hex()}{kind.value}"
     if kind is DirectoryKind.STRAY and are_strays_logs:

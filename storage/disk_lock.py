@@ -33,9 +33,9 @@ def _identity(file: str | int) -> _Identity:
 class DiskLock:
     """A POSIX record lock, as taken by Java's FileChannel.lock, so Kafka and Barnabas exclude each other.
 
-    Such a lock does not exclude its own process, and is released when the process closes any descriptor of the file. So
-    this class also keeps a list of the files that the process has locked. A second attempt to lock one of them fails
-    before the file is opened.
+    A POSIX lock does not stop the same process from locking the file a second time. And closing any descriptor of the
+    file releases the process's lock. So this class keeps a list of the files that the process has locked. A second
+    attempt to lock one of them fails before the file is opened.
     """
 
     _held: ClassVar[set[_Identity]] = set()

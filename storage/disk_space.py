@@ -6,9 +6,9 @@ things keep space for these writes:
 
 - Appends are refused while the free space is below a limit, called the *reserved bytes*. Internal topics may continue
   down to half of that limit, so that consumers can commit and transactions can end.
-- Refusing appends does not help if another program fills the disk. For that case, the placeholder file `.reserve`
-  occupies a quarter as much space as the reserved bytes. The file shrinks whenever a small write finds the disk full
-  (reserving_files.py), and grows back once there is space.
+- Refusing appends does not help if another program fills the disk. For that case, a placeholder file, `.reserve`, holds
+  some space. Its full size is a quarter of the reserved bytes. The file shrinks whenever a small write finds the disk
+  full (reserving_files.py), and grows back once there is space.
 
 The free space is not measured for every append. A measurement grants an `allowance` of bytes, and the next one happens
 when appends have used that up. Apache Kafka has no counterpart, and ignores `.reserve`.
@@ -40,7 +40,7 @@ arithmetic is faster on such small integers.
 class DiskSpace:
     """Tracks the free space of one log directory, and refuses appends that would use its reserve.
 
-    Threads share it without a lock. At worst, a race on `allowance` delays the next measurement.
+    Threads update `allowance` without a lock. At worst, a race on it delays the next measurement.
     """
 
     __slots__ = (

@@ -89,9 +89,9 @@ class DiskTimer:
     def describe(self, responsive_s: float) -> DiskHealth:
         """Returns the disk's current latency figures.
 
-        If the whole process is paused during a sync or write, that call seems to take very long, although the disk is
-        fine. So the caller passes the time since the process last stalled as `responsive_s`. A running call is never
-        reported as older than that.
+        The figures include how long the oldest unfinished sync or write has been running. A pause of the whole process
+        would inflate that time, although the disk is fine. So the time is capped at `responsive_s`, the number of
+        seconds since the process last stalled.
         """
         started, syncs = self._started_s.copy(), self._syncs.copy()
         now_s = self._monotonic()
@@ -118,7 +118,8 @@ def with_timers(files: Files, timers: Mapping[str, DiskTimer]) -> Files:
 def unwrap_timed_file(file: File | None) -> tuple[DiskFile, DiskTimer] | None:
     """Returns the `DiskFile` and the timer inside a file from `with_timers`, so that the caller can sync it directly.
 
-    Returns None for any other kind of file. Its `sync` method may do additional work, which a direct sync would skip.
+    Returns None for any other kind of file. Such a file may do additional work in its `sync` method, and a direct sync
+    would skip that work.
     """
     timed: object = file
     if type(timed) is _TimedFile and type(timed.file) is DiskFile:

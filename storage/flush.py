@@ -200,7 +200,8 @@ class UnsyncedChanges:
         self.rolled_segments: list[Segment] = []
         """The segments that were rolled since the last flush.
 
-        The next flush must handle these segments even if an earlier flush has already synced their batches.
+        The next flush must write and sync the indexes of these segments. That is needed even if their batches are
+        already on disk.
         """
         self.names_changed = not are_names_synced
         """Whether files were created in the log's folder since the folder was last synced."""
@@ -309,7 +310,7 @@ class UnsyncedChanges:
         """Makes `end_flush` ignore the running flush job. Call this before the log removes data that the job is
         syncing.
 
-        The next flush repeats the job's writes.
+        The changes that the job was to sync count as unsynced again, so the next flush syncs them.
         """
         if self._job is not None:
             sealed = self._job.sealed

@@ -72,16 +72,15 @@ def finished_among(leftovers: Sequence[str]) -> list[str]:
 
 
 def find_short_swaps(files: ReadableFiles, directory: str, finished: Sequence[str]) -> list[str]:
-    """Finds `.swap` segments that would lose records if they were swapped in, and returns their files for the caller to
-    discard.
+    """Finds the `.swap` segments that would lose records if they were swapped in. Returns their files, which the caller
+    must discard.
 
-    Such a `.swap` segment ends at a lower offset than the intact segment that it would replace.
+    Such a `.swap` segment ends at a lower offset than the intact segment that it would replace. There are two possible
+    causes, and in both cases the `.swap` segment is safe to discard:
 
-    Discarding the `.swap` file loses nothing, whichever of these two causes applies:
-
-    - A running node was copied twice into the same folder. The `.swap` file is from the first copy, and compaction has
-      since merged newer records into the segment.
-    - A crash interrupted a swap. The segment then still has all its records.
+    - Someone copied a running node's files, and later copied them again into the same folder. The `.swap` file is left
+      over from the first copy. Between the two copies, compaction merged newer records into the intact segment.
+    - A crash interrupted a swap. The intact segment then still has all its records.
     """
     short = {name[:20] for name in finished if name.endswith(LOG + SWAP) and _is_short(files, directory, name)}
     return [name for name in finished if name[:20] in short]
@@ -169,10 +168,10 @@ def _finish_swap(files: Files, directory: str, swapped: Sequence[str]) -> None:
 
 
 def replaced_by(files: ReadableFiles, directory: str, swapped: Sequence[str], names: Iterable[str]) -> list[str]:
-    """Returns the files among `names` that the `.swap` files in `swapped` replace.
+    """Returns the old segment files that the `.swap` segments will replace.
 
-    A `.swap` segment replaces every segment whose base offset lies in its offset range. Raises CorruptLogError if a
-    `.swap` segment is damaged.
+    `swapped` lists the `.swap` files, and `names` lists the files to consider. An old segment is replaced if its base
+    offset lies within the offset range of a `.swap` segment. Raises CorruptLogError if a `.swap` segment is damaged.
     """
     ranges = [
         range(int(name[:20]), _end_of_swap(files, directory, name)) for name in swapped if name.endswith(LOG + SWAP)
@@ -261,8 +260,8 @@ def _pieces(source: File, base_offset: int, path: str) -> list[tuple[int, int, i
 def copy_range(files: Files, source: File, path: str, start: int, end: int, *, first: int = 0) -> None:
     """Copies the bytes from `start` to `end` of `source` into a new file, and syncs it.
 
-    The bytes from the position `first` on are copied before the earlier ones. This matters if those bytes exist only in
-    the page cache, because reading the rest of the file could evict them.
+    The copy starts at about the file position `first` and runs to `end`. The part before `first` is copied last. Use
+    `first` for bytes that may exist only in the page cache, because reading the earlier part could evict them.
     """
     target = files.open(path, exclusive=True)
     for position in sorted(range(start, end, COPIED_BYTES), key=lambda each: each + COPIED_BYTES <= first):

@@ -7,7 +7,7 @@ written by Apache Kafka or by earlier releases are recognized too.
     no               no            empty: a log only if a checkpoint lists it
     no               yes           foreign: never opened, written to, renamed or deleted
     yes              no            a log
-    yes              yes           a log; if it is deleted or set aside, the other files stay under the folder's name
+    yes              yes           a log; when the log is deleted or set aside, the other files keep their paths
 
 Files that an operating system or a file manager leaves in any folder count as neither. Kafka goes by the name alone.
 """

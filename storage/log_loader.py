@@ -371,9 +371,11 @@ class LogLoader:
         """Returns the log end offset after a clean shutdown, or None if the log needs recovery.
 
         `found` is the offset at which the log's batches end now. The recovery point checkpoint says where they ended at
-        the shutdown. If the checkpoint is higher than `found`, records may have been lost. But the checkpoint has no
-        checksum, so it may also be damaged. The offsets in between are marked as missing only if one of these facts
-        confirms the loss:
+        the shutdown. Normally the result is `found`.
+
+        A checkpoint above `found` suggests that records were lost. But the checkpoint has no checksum, so it may itself
+        be damaged. If the loss is confirmed, the lost offsets are marked as missing, and the result is the checkpointed
+        offset. Any of these facts confirms the loss:
 
         - There is a producer snapshot at the checkpointed offset. A clean shutdown writes one at the log's end.
         - The last segment's file is gone.
@@ -493,9 +495,9 @@ class LogLoader:
     def _sync_roll_at(self, recovery_point: int, segments: list[Segment]) -> None:
         """Syncs the log's folder if the previous process may have died between a segment roll and the next flush.
 
-        In that case, the new segment's file name may not be on disk yet. A power failure would then make the previous
-        segment active again. But this node is about to list the previous segment as closed in its saved list of
-        segments (the manifest). The sync makes sure that the segment stays closed.
+        A roll closes one segment and creates a file for the next. Until the folder is synced, a power failure can
+        remove the new file, which makes the closed segment active again. That must not happen once this node has listed
+        the segment as closed in the manifest (the saved list of segments).
 
         The sync is needed if a segment begins at the recovery point, and the manifest does not list the previous
         segment as closed yet.
@@ -507,8 +509,9 @@ class LogLoader:
     def _extend_unconfirmed(self, scan: SegmentScan, next_offset: int) -> None:
         """Updates `_unconfirmed` after crash recovery has scanned one more segment.
 
-        No checksum covers a batch's offset or leader epoch, and only a later batch can confirm them. `_unconfirmed`
-        describes the last batches scanned so far whose offsets or epochs are still in doubt.
+        A batch's checksum covers neither its offset nor its leader epoch. Only a later batch can confirm these two
+        fields. So the batches at the end of the scanned data may still be unconfirmed, and `_unconfirmed` describes
+        those batches.
         """
         if self._unconfirmed is not None and self._unconfirmed.is_out_of_order:
             self._unconfirmed = self._unconfirmed._replace(next_offset=next_offset)
@@ -550,7 +553,7 @@ class LogLoader:
     ) -> None:
         """Rebuilds the producer state up to `end_offset`, from the latest snapshot and the batches after it.
 
-        `active_offset` is where the closed segments end.
+        `active_offset` is the offset after the last closed segment. Only the offsets below it can have been compacted.
         """
         state = self._producer_state
         state.truncate_and_reload(log_start_offset, end_offset, self._now_ms)

@@ -98,9 +98,10 @@ def write_leader_epochs(files: Files, directory: str, epochs: LeaderEpochs) -> N
 
 
 def remote_end_offset(files: Files, directory: str) -> int | None:
-    """Returns the offset at which a tiered log's local segments begin, or None if the log has no remote part.
+    """Returns the end offset of the part of a log that is only in tiered storage, or None if there is no such part.
 
-    The log is taken to have a remote part if its leader epoch checkpoint begins before its first local segment.
+    That offset is the base offset of the first local segment. Only local files are read: if the leader epoch checkpoint
+    begins before the first local segment, the earlier offsets are assumed to be in tiered storage.
     """
     epochs = read_leader_epochs(files, directory)
     first = min(base_offsets_of(files.list_dir(directory)), default=0)

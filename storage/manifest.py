@@ -7,9 +7,9 @@ The manifest is written with the checkpoints, and lists only synced segments. Wh
 keeps the `.deleted` file until a manifest without that segment is on disk. So if a listed segment has neither a `.log`
 nor a `.deleted` file, it is lost. If it is smaller than listed, it has lost its end.
 
-Apache Kafka and older releases do not update the manifest, so it is outdated after they have run on the directory.
-Every run registers the broker with a new broker epoch. So the manifest stores the broker epoch, and is trusted only if
-that is the epoch of the last run.
+Apache Kafka and older releases do not update the manifest, so it is outdated after they have run on the directory. To
+detect this, the manifest stores the broker epoch, which is new each time that any broker starts on the directory. The
+manifest is trusted only if the stored epoch is the broker epoch of the most recent run.
 """
 
 from __future__ import annotations
@@ -44,7 +44,11 @@ class LogManifest(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     topic_id: Uuid | None = None
     start_offset: int = 0
-    """The log start offset, as in the checkpoint. It is 0 if the log starts at the base offset of its first segment."""
+    """The log start offset, or 0 if the checkpoint file has no start offset for this log.
+
+    The checkpoint normally omits a start offset that equals the first segment's base offset, because the segment's file
+    name already shows that offset.
+    """
     segments: tuple[int, ...] = ()
     with_aborts: tuple[int, ...] = ()
     with_holes: tuple[int, ...] = ()
@@ -63,11 +67,11 @@ class LogManifest(msgspec.Struct, frozen=True, array_like=True, gc=False):
     lost_start: LostStart | None = None
     producers_gap_end: int = 0
     confirmed_producers: Mapping[int, int] = {}
-    """The producers whose last batch in this log is confirmed to be their latest one. Maps each producer id to that
-    batch's last offset.
+    """The producers that are confirmed to have no batches missing after their last batch in this log. Maps each
+    producer id to that batch's last offset.
 
-    An offset gap after a producer's last batch could hide a later batch, and only another replica can rule that out.
-    This is a saved copy of `ProducerState.confirmed_offsets`.
+    If the log has an offset gap after that batch, the producer may have written more batches at the missing offsets.
+    Only a comparison with another replica can rule that out. This is a saved copy of `ProducerState.confirmed_offsets`.
     """
     tombstones_due_ms: int | None = None
     """When the last tombstone in the compacted part of the log expires; 0 if there is none, and None if unknown."""

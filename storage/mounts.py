@@ -40,11 +40,13 @@ def is_other_file(first_id: str | None, second_id: str | None) -> bool:
 
 
 def _superblock_id(device: int) -> str | None:
-    """Returns an id of the device's current ext4 or XFS mount, or None for other file systems.
+    """Returns an id that changes whenever the device's file system is mounted anew. Returns None unless the file system
+    is ext4 or XFS.
 
-    Mounting such a file system creates a folder in sysfs, and the id is that folder's inode number. A mount id would be
-    less useful: a container or systemd may make a new bind mount at each start of the node. That changes the mount id,
-    although the page cache is still the same.
+    Mounting such a file system creates a folder in sysfs, and the id is that folder's inode number.
+
+    Unlike Linux's own mount id, this id is not changed by a bind mount. That matters because a container or systemd may
+    make a new bind mount at each start of the node. A bind mount loses no unsynced writes.
     """
     for kind in ("ext4", "xfs"):
         with suppress(OSError):

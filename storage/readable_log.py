@@ -335,8 +335,10 @@ class ReadableLog:
     def check_last_read(self) -> None:
         """Looks for damage at the offset of the log's latest read (`last_read_offset`). This blocks on the disk.
 
-        A consumer that is stuck at a damaged batch keeps reading the same offset. So this requests a verification of
-        the whole segment if the batches at that offset are damaged, or if two calls in a row see the same offset.
+        The method requests a verification of the whole segment in two cases:
+
+        - The batches at that offset are damaged.
+        - The previous call saw a read at the same offset. A consumer may then be stuck at damage further on.
         """
         if (offset := self.last_read_offset) is not None:
             with suppress(OSError, ApiError, StorageError):  # The readers get these errors too.

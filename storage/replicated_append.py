@@ -22,11 +22,14 @@ cheaper.
 
 
 def append_replicated(log: Log, records: Buffer, leader_epoch: int, now_ms: int) -> int | None:
-    """Appends fetched batches one by one on the fast path, and returns how many bytes it appended.
+    """Appends a follower's fetched batches one by one, and returns how many bytes it appended. Needs the C extension.
 
-    It stops at the first batch that the fast path cannot handle. The caller appends the rest with
-    `Log.append_as_follower`. All batches are checked first: if any is damaged, incomplete, or not the log's next batch
-    in `leader_epoch`, nothing is appended and the result is None. Needs the C extension.
+    The function first checks all batches. Each must be intact, complete, in `leader_epoch`, and next in offset order.
+    If any batch fails this check, nothing is appended and the result is None.
+
+    Appending stops at the first batch that the fast path cannot handle, such as an abort marker. With more than
+    `_SINGLE_WRITES_MAX` batches, the result is 0. The caller appends the remaining batches with
+    `Log.append_as_follower`.
     """
     batches = native.read_replicated(records, log.log_end_offset, leader_epoch, crc32c)
     if batches is None:

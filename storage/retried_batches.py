@@ -1,9 +1,9 @@
 """Reads a producer's recent batches from the log, to recognize retries of batches that are not in the producer
 snapshot.
 
-A snapshot has one batch per producer, but five may be unacknowledged when a node stops. Apache Kafka rejects a retry of
-any of the earlier four as out of order. That is fatal to librdkafka, and the Java producer writes those batches again
-in a new epoch.
+A producer may have five unacknowledged batches when a node stops, and retries them all. But the snapshot describes only
+the producer's last batch. Apache Kafka rejects a retry of any of the earlier four batches as out of order. That error
+is fatal to librdkafka, and makes the Java producer write those batches again in a new epoch.
 """
 
 from __future__ import annotations

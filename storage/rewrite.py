@@ -6,8 +6,8 @@ killed after a sync fails, but before it records the failure. So only a clean sh
 any other stop, the data beyond the recovery point goes through these steps:
 
 1. The data is written again in place. That is cheap, needs no space, and is enough on XFS and Btrfs.
-2. The data is synced, and read back from the disk, bypassing the page cache. This check is for ext4, which may still
-   count the blocks as unwritten, and then returns zeros.
+2. The data is synced, and read back from the disk, bypassing the page cache. This check is needed on ext4. Even after
+   step 1, ext4 may have the file's blocks marked as "unwritten", and reading such blocks returns zeros.
 3. If the check fails, the file is copied. The copy is synced and read back too, and only then replaces the file.
 
 When a background write fails, Linux reports the error at the file's next sync, even to another process. One outage
@@ -15,10 +15,12 @@ leaves such old errors in many files, and they would look like new failures in s
 starting node first syncs each file to clear its old error (`clear_old_errors`).
 
 On a full copy-on-write file system, step 1 can fail for lack of space. Step 2 may not notice, because Btrfs can answer
-the read from the page cache. So after such a failure, the data counts as unsynced until a flush has written it.
+the read from the page cache. So the node remembers that step 1 has failed, and the log's next flush repeats the write.
+The data counts as unsynced until that write succeeds.
 
-Dropping the cached pages, truncating, or writing with O_DIRECT would also work on ext4. But the cache may hold the only
-copy of acknowledged records. Each of these methods discards that copy before the data is on disk.
+There are other ways to make ext4 store the data: dropping the cached pages, truncating the file, or writing with
+O_DIRECT. They are not used, because each discards the cached data before the data is on disk. The page cache may hold
+the only copy of acknowledged records.
 
 Step 2 waits for the disk, which delays the start. So if no disk failure is known, a starting node reads back only as
 much as its `CheckBudget` allows. For the remaining logs, the first flush does step 2 before it moves the recovery
@@ -70,8 +72,10 @@ class CheckBudget:
     def __init__(self, size: int, *, may_have_failed_sync: bool = False) -> None:
         self._left_bytes = size
         self.may_have_failed_sync = may_have_failed_sync
-        """Whether a write of an earlier process may have failed. Linux would report that old error at the file's next
-        sync, so `clear_old_errors` has to run first."""
+        """Whether a disk write may have failed before this process started.
+
+        Linux would report that old error at the file's next sync, so `clear_old_errors` has to run first.
+        """
 
     def take(self, size: int) -> bool:
         size = max(size, LOG_CHECK_BYTES_MIN)
@@ -82,9 +86,9 @@ class CheckBudget:
 
 
 AFTER_FAILED_SYNC: Final = CheckBudget(UNLIMITED, may_have_failed_sync=True)
-"""An unlimited budget for reading recovered data back after a crash, to verify that the data is on the disk.
+"""The budget without a limit: a starting node reads all recovered data back, to verify that the data is on the disk.
 
-This is the safe default, because a sync may have failed before the crash. A starting node uses a smaller budget only if
+A sync may have failed before a crash, so verifying everything is the safe default. A node uses a limited budget only if
 it knows of no disk failure; see `choose_check_budget`.
 """
 
@@ -112,11 +116,11 @@ def withdraw_run_state(files: Files, log_dir: str) -> None:
 
 
 def clear_old_errors(files: Files, directory: str, names: Iterable[str]) -> None:
-    """Syncs each of the named files, so that Linux reports and clears any write error from an earlier process. Raises
-    OSError.
+    """Clears the write errors that an earlier process has left on the named files. Raises OSError.
 
-    A file with such an error must be written again. This function does that for indexes and other small files. For
-    `.log` files, the caller must rewrite the unsynced batches.
+    Linux reports such an error at the file's next sync, and then forgets the error. So this function syncs each file.
+    If an index or another small file reports an error, the function also writes that file again. It does not rewrite
+    `.log` files: the caller must write their unsynced batches again.
     """
     failed = RewrittenData(files)
     for name in names:
@@ -250,10 +254,10 @@ class RewrittenData:
             )
 
     def _repeat_writes(self, small_files: Iterable[str]) -> None:
-        """Repeats the writes of recovered data that failed on a full disk. The data is taken from the page cache.
+        """Writes the recovered data in place again, after a full disk has made an earlier attempt fail.
 
-        The page cache may no longer have the original data. The caller detects that afterwards, when it compares the
-        checksums.
+        The data is read from the files, normally through the page cache. If the cache has evicted the data, the read
+        may return wrong bytes from the disk. The caller detects that afterwards by comparing checksums.
         """
         for path in small_files:
             with suppress(FileNotFoundError):
@@ -276,8 +280,8 @@ class RewrittenData:
 def bring_to_disk(files: Files, path: str, ranges: Sequence[RangeChecksum]) -> None:
     """Makes sure that freshly written byte ranges of a file are really on the disk.
 
-    This syncs the file, and reads the ranges back. If they do not match their checksums, the file is replaced with a
-    copy.
+    This syncs the file, and reads the ranges back from the disk. A checksum mismatch means that some data is only in
+    the page cache. The function then copies the file through the page cache, and replaces the file with the copy.
 
     Call this right after writing the ranges. Nothing else may use the file meanwhile. Raises OSError.
     """
@@ -358,7 +362,9 @@ def _is_small_file_lost(files: Files, path: str) -> bool:
 
 
 def _is_segment_lost(segment: Segment) -> bool:
-    """Syncs a segment, and returns whether the disk still lacks the batches that recovery has written again.
+    """Whether some of a segment's recovered batches are missing from the disk, even after a sync.
+
+    Crash recovery has written these batches again. This function syncs the segment, and reads the batches back.
 
     Returns False if the segment was deleted or truncated in the meantime. After a truncation, the next flush repeats
     the check.

@@ -4,9 +4,9 @@
     2  old ones  -> *.deleted   The log reads the new segment from its *.swap.
     3  *.swap    -> final
 
-After each step, an executor syncs the log's folder. The renames themselves run on the thread that owns the log, because
-that thread may delete or truncate the log between two steps. A rename that was still waiting on another thread could
-then hit a new file with the same name.
+After each step, an executor syncs the log's folder. The renames themselves run on the thread that owns the log. They
+would be unsafe on an executor: while a rename is queued there, the owning thread may delete or truncate the log. The
+delayed rename could then affect a new file with the same name.
 
 Readers on other threads may still use the old segments. Files that they have already opened stay readable. If a file
 can no longer be opened, the reader retries with the new segment (readable_log.py).

@@ -88,8 +88,8 @@ class TimeIndex:
         return self.relative_offsets if number else self.timestamps
 
     def lookup(self, timestamp: int) -> int:
-        """Returns the offset at which to start searching for `timestamp`. No record before that offset has a timestamp
-        above `timestamp`.
+        """Returns the offset at which to start searching for `timestamp`. All records before that offset have
+        timestamps below `timestamp`.
 
         The result is one index entry earlier than necessary, so that it is safe even if one entry is damaged. Without a
         suitable entry, the result is the segment's base offset.

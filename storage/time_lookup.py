@@ -27,7 +27,7 @@ class TimestampAndOffset(NamedTuple):
 def first_at_or_after(
     segments: Sequence[Segment], timestamp: int, start_offset: int, max_decompressed_bytes: int
 ) -> TimestampAndOffset | None:
-    """Finds the first record from `start_offset` on whose timestamp is `timestamp` or later.
+    """Finds the first record with a timestamp of at least `timestamp`. Records before `start_offset` are ignored.
 
     If all matching records of a segment lie before `start_offset`, the search continues in the next segment. Kafka's
     search does not.

@@ -25,8 +25,8 @@ class LogDir(NamedTuple):
     is_full: bool = False
     """Whether the directory rejects writes for lack of space.
 
-    The `free_bytes` of a full directory is negative. Its replicas will need space to catch up with their leaders, so
-    `free_bytes` counts that space as already used.
+    A full directory always has negative `free_bytes`. The replicas in such a directory may have fallen behind their
+    leaders. The bytes that they need to catch up are also subtracted from `free_bytes`.
     """
 
     @property

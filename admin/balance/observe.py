@@ -122,8 +122,9 @@ def largest_sizes(directories: Iterable[Directory]) -> dict[TopicPartition, int]
 def running_moves(moving: Mapping[TopicPartition, Reassignment], directories: Collection[Directory]) -> Moves:
     """Returns the moves in progress, both between brokers and between a broker's log directories.
 
-    For a move between brokers, `Move.before` and `Move.after` are the partition's old and new replica lists. If a
-    partition only changes its log directory, both lists name just the brokers on which the directory changes.
+    For a move between brokers, `Move.before` and `Move.after` are the partition's old and new replica lists. For a move
+    only between log directories, the two lists are equal. For example, both are `[2]` if only broker 2 is moving its
+    replica to another directory.
     """
     sizes = largest_sizes(directories)
     moves = {

@@ -84,11 +84,11 @@ def plan_decommission(layout: Layout, leaving: Collection[int], directory: str |
 
 
 def is_in(layout: Layout, broker: int, paths: Mapping[int, str], directory: str | None) -> bool:
-    """Whether `broker` has its replica of a partition in the log directory `directory`. True if `directory` is None.
+    """Whether the replica on `broker` is in the log directory `directory`. True if `directory` is None.
 
-    `paths` has the directory of each of the partition's replicas, by broker id. A broker does not report the replicas
-    in an offline directory, so `paths` may have no entry for `broker`. The result is then True if `directory` is
-    offline.
+    `paths` describes one partition: it maps each broker id to the directory of that broker's replica. Brokers do not
+    report the replicas in offline directories. So if `paths` lacks `broker` and `directory` is offline, the replica is
+    assumed to be in `directory`.
     """
     if directory is None or paths.get(broker) == directory:
         return True
@@ -230,8 +230,8 @@ class _Planner:
     def _free_weights(self) -> list[float]:
         """Returns each broker's free bytes, counting the space of its very small replicas as free.
 
-        The planner computes a broker's capacity as used bytes plus free bytes, and limits the broker's target size to
-        that. Very small replicas do not count as used bytes. So their space must count as free, or moving one of them
+        The planner limits a broker's target size to its capacity, which is used bytes plus free bytes. The used bytes
+        leave out very small replicas (see `NEGLIGIBLE`). If the free bytes left them out too, moving such a replica
         would seem to change the capacity.
         """
         free = {broker: sum(paths.values()) for broker, paths in self._free.items()}

@@ -7,7 +7,8 @@ The search has three goals, in order of priority:
 3. All bins have about the same number of replicas in total.
 
 Each step improves one goal without worsening a goal of higher priority. So the search ends, and a second search finds
-nothing to move. The search works on goals 2 and 3 first, because even counts usually bring even bytes with them.
+nothing to move. Although goal 1 has the highest priority, the steps for goals 2 and 3 run first. The reason is that
+evening out the replica counts usually evens out the bytes too.
 
 Each bin has a target size. Replicas are moved for goal 1 only if some bin is further from its target than the tolerance
 allows. The search then aims for a band of half the tolerance around each target. This leaves room for partitions to

@@ -1,16 +1,20 @@
 """Replication throttles for a reassignment. Counterpart: the throttles of ReassignPartitionsCommand.
 
 A throttle has two parts: lists of throttled replicas, which are topic settings, and rates, which are broker settings.
-This module adds a marker entry to the lists that it sets, to distinguish them from a user's own lists. The marked lists
-also show which brokers were given a rate (`protocol/throttled_replicas.py`).
+This module adds a marker entry to the lists that it sets, to distinguish them from a user's own lists. It sets rates on
+the brokers that appear in these lists. So a cleanup can use the marked lists to find the rates too
+(`protocol/throttled_replicas.py`).
 
 When the moves end, a Barnabas controller removes the lists and the rates. This module removes them itself if the
 cluster is Apache Kafka, or if the moves never started. It never touches a user's own throttles.
 
-Two kinds of rates can be left over without a list that points to them. One is the rate for moves between log
-directories, which has no list. The other is the rate of a broker that was down when the lists were removed. To find
-these later, `rebalance` and `decommission` always choose rates that end in the same four digits. The next run removes a
-leftover rate with these digits.
+That cleanup misses two kinds of rates:
+
+- The rate for moves between log directories, because these moves have no list.
+- The rate of a broker that was down when the lists were removed.
+
+To make such leftovers recognizable, `rebalance` and `decommission` always choose rates that end in the same four
+digits. The next run removes a leftover rate with these digits.
 """
 
 from __future__ import annotations
@@ -57,8 +61,11 @@ _RATE_MARK: Final = 7_613
 def _is_of(lists: ThrottledReplicas, copies: Copies) -> bool:
     """Whether a topic's lists of throttled replicas were set by a reassignment tool, rather than by hand.
 
-    Barnabas adds a marker entry to the lists that it sets. Kafka's tool adds no marker. So unmarked lists count as that
-    tool's if they contain every replica that sends or receives data in the reassignment (`copies`).
+    Either of these signs is enough:
+
+    - The lists have the marker entry that Barnabas adds.
+    - The lists contain every replica that sends or receives data in the reassignment (`copies`). This identifies the
+      lists of Kafka's tool, which adds no marker.
     """
     return lists.is_marked or (
         bool(copies)

@@ -117,9 +117,11 @@ class _Progress(msgspec.Struct):
 def name_progress_topic(group: str) -> str:
     """Returns the name of the topic that stores a group's replay progress, such as `orders-barnabas-replays`.
 
-    The group's name may have to be shortened, or have characters replaced, to fit into a topic name. Two groups could
-    then get the same topic, so a hash of the group's name is added. Names with upper-case letters or underscores could
-    collide too, and also get the hash.
+    A hash of the group's name is added wherever the topics of two groups could collide:
+
+    - The group's name had to be shortened, or have characters replaced, to fit into a topic name.
+    - The group's name has an underscore. Kafka does not allow both `a_b` and `a.b` as topics.
+    - The group's name has an upper-case letter. A case-insensitive file system cannot store both `Orders` and `orders`.
     """
     name = re.sub(r"[^a-zA-Z0-9.-]", "_", group)[:_GROUP_CHARACTERS_MAX]
     if name != group.lower() or "_" in name:

@@ -59,10 +59,11 @@ class NodeHistory:
     def is_registry_due(self, status: RegistryStatus, now_s: float) -> bool:
         """Whether the node's schema registry should be checked now.
 
-        - A running registry is checked every time.
-        - A registry whose process is not running is checked only once per WAKE_INTERVAL_S, because a check starts it.
-        - A registry that has failed is checked every time, running or not. Otherwise `doctor --watch` would not notice
-          its recovery, and would send a false alert.
+        A running registry is checked every time. Checking a stopped registry starts its process, so a stopped registry
+        is checked only once per WAKE_INTERVAL_S.
+
+        After a failure, even a stopped registry is checked every time. Otherwise `doctor --watch` could send an alert
+        about a registry that has already recovered.
         """
         if status.is_running or status.is_failing or (self.registry is not None and self.registry.is_problem):
             return True
@@ -180,9 +181,9 @@ class AccessChecker:
     def _is_local(self, broker: Broker) -> bool:
         """Whether the broker runs on this machine.
 
-        A localhost address is not proof enough. If this machine is not a cluster node, such an address must be a tunnel
-        to the broker. The result is then False. Telling the two apart matters because a tunnel may not forward all
-        ports.
+        The result is True only if the broker's address is local and this machine is a cluster node. On any other
+        machine, a local address must be a tunnel to the broker. The difference matters because a tunnel may not forward
+        all of the broker's ports.
         """
         return self._is_on_node and is_local_host(broker.host)
 

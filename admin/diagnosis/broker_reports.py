@@ -105,7 +105,7 @@ def ask_progress(client: Client, broker: Broker) -> tuple[list[GroupLag], list[B
 def _keep_unknown(broker: Broker, name: str, report: Report[Any]) -> Any:
     """Returns the part of a broker's report that this release understands.
 
-    Unknown rows and fields, as a newer broker may send, are stored in `broker`.
+    A newer broker may send rows and fields that this release does not know. This function records them in `broker`.
     """
     for row in report.unknown_rows:
         if not _add_unknown_kind(broker, name, row):
@@ -116,10 +116,11 @@ def _keep_unknown(broker: Broker, name: str, report: Report[Any]) -> Any:
 
 
 def _add_unknown_kind(broker: Broker, name: str, row: Any) -> bool:
-    """Handles a row in a broker's status report that this release cannot parse. Newer brokers may send such rows.
+    """Records a report row of an unknown kind in `broker`. Returns whether the row could be handled.
 
-    If the row describes a group's backlog or a refused request, it is stored in `broker` as a problem of an unknown
-    kind. Returns False if the row describes anything else, or lacks the basic fields.
+    A newer broker may report new kinds of group backlogs or refused requests. This release cannot parse such a row in
+    full, but can still read basic fields such as `kind` and `group`. The result is False if those fields are missing,
+    or if the report (`name`) is about neither backlogs nor refused requests.
     """
     data = _format_json(row)
     try:

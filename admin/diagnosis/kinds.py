@@ -48,9 +48,9 @@ class Urgency(Enum):
     It is not a warning because warnings change the exit code of `doctor`, on which scripts rely.
     """
     NOTE_SENT_AFTER_INIT = "note, sent after `init`"
-    """A note for which `doctor --watch` sends an alert only in a cluster that `barnabas init` has set up.
+    """A note that causes an alert from `doctor --watch`, but only if `barnabas init` has set up the cluster.
 
-    `doctor --watch` recognizes such a cluster by the finding's `topic` field, which is set only in these clusters.
+    Only in such a cluster do the checks set the finding's `topic` field, which triggers the alert.
     """
     NOTE = "note"
 

@@ -183,9 +183,9 @@ class OpenAccess(Enum):
 
 
 class UnknownProblem(Struct):
-    """A problem that a broker of a later release reports, in a form that this release cannot read.
+    """A problem report from a newer broker that this release cannot fully read.
 
-    The problem concerns either refused requests or a group's backlog.
+    The report is about either refused requests or a group's backlog.
     """
 
     kind: str
@@ -253,8 +253,9 @@ class Broker(Struct):
     def read_status(self, status: Status[T]) -> T | None:
         """Returns one of the statuses that the broker reported, such as its disk forecast.
 
-        If the broker did not report the status, the result is normally None. For a status that has its own field in
-        this class (`_STATUS_FIELDS`), it is that field's default value.
+        If the broker did not report the status, the result is None. The exception is a status listed in
+        `_STATUS_FIELDS`: such a status has its own field in this class, and the result is then the field's default
+        value.
         """
         if status in _STATUS_FIELDS:
             value: T | None = getattr(self, _STATUS_FIELDS[status])
@@ -357,7 +358,8 @@ class OpenTransaction(Struct):
     is_confirmed: bool = False
     """Whether the transaction was still open when its partition was checked a second time.
 
-    The second check follows the query to the coordinator, because the transaction may have ended in the meantime.
+    Open transactions are first listed by partition, and then looked up at their coordinators. A transaction may end
+    between these two steps. So each partition is checked again afterwards.
     """
 
 

@@ -26,10 +26,10 @@ class Situation(NamedTuple):
     effect: Effect = Effect.UNKNOWN
     hosts: Mapping[int, str] = {}
     down: frozenset[int] = frozenset()
-    """The nodes that do not respond while the controller quorum has no leader. Empty if the quorum has a leader.
+    """The nodes that do not respond. This is filled in only if the controller quorum has no leader.
 
-    Normally the active controller fences a node that is down, and the findings report that. Without an active
-    controller, only the missing response shows which nodes are down.
+    Normally the active controller fences a node that is down, and the findings report the fenced node. Without a leader
+    there is no active controller, so a missing response is the only sign that a node is down.
     """
 
     def summarize(self, findings: Sequence[Finding]) -> str:

@@ -37,10 +37,9 @@ CHECKS_PER_REBALANCE_READ: Final = 10
 class _Problem:
     finding: Finding
     gaps: frozenset[str] | None
-    """`Check.gaps` of the last check that found this problem.
+    """The brokers and the parts of the cluster snapshot that could not be checked when this problem was last seen.
 
-    It names the brokers, and the parts of the cluster snapshot, that could not be checked then. None means that nothing
-    could be checked.
+    None means that the whole cluster could not be checked. The value is copied from `Check.gaps`.
     """
     lasted_s: float = 0.0
     absent_since_s: float | None = None
@@ -186,9 +185,8 @@ def _is_hidden(problem: _Problem, check: Check) -> bool:
     For example, an earlier check found a full disk on broker 2. Now broker 2 is unreachable, so `check` does not find
     the full disk, although it may still be full.
 
-    There is one exception. An unreachable broker is itself a problem. So if `check` has no problems at all, the user
-    must have excluded the unreachable broker with `--ignore`. An ignored broker does not keep other problems from being
-    resolved.
+    A broker that the user has excluded with `--ignore` should not keep problems from being resolved. Any other
+    unreachable broker appears in `check.problems`. So if `check.problems` is empty, unreachable brokers hide nothing.
     """
     if check.gaps is None:
         return problem.gaps is not None

@@ -1,7 +1,7 @@
 """The broker process behind `barnabas.testing`, which serves users' tests. Start with `node.py`.
 
-    test - barnabas/testing (the user's process) == a pair of sockets == main.py - node -+- faults.py - clients
-                                                                                         +- links.py - other nodes
+The test's process uses `barnabas/testing` to start the node's process (`main.py`), and controls the node through a
+socket pair. Requests from Kafka clients pass through `faults.py`. Connections to other nodes pass through `links.py`.
 
 A test node runs the normal broker code, with three differences. A hidden command starts it. It never syncs files. And
 its event loop can simulate network partitions between nodes. No configuration key, environment variable or port of a

@@ -108,10 +108,11 @@ class Broker(Helpers):
         self.start()
 
     def _end_test(self) -> None:
-        """Cleans up after a test. Removes all injected faults, or resets the broker if the test left it down or paused.
+        """Makes the broker usable again after a test. A running broker only has its injected faults removed. A broker
+        that is down or paused is reset.
 
-        The next test resets the broker too, but that would be too late: module- and session-scoped fixtures may use the
-        broker before that test starts.
+        This cannot wait for the reset at the start of the next test, because module- and session-scoped fixtures may
+        use the broker between the tests.
         """
         with suppress(BrokerError, OSError):  # The next reset tries again, and reports it.
             if self._running:

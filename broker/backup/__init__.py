@@ -6,15 +6,15 @@ ranges, and one object in the store holds ranges of many partitions. Read `coord
 
     service.py        on every broker: starts the other parts, answers calls, and keeps the status (status.py)
     coordinator.py    on the active broker with the lowest id: makes a backup point every interval
-    participant.py    on every broker: takes its part of a consistent cut, and uploads for it (uploader.py)
+    participant.py    on every broker: reports high watermarks for the cut, and uploads records (uploader.py)
     position_table.py on every broker: finds the logs that have changed; cut_positions.py collects them
     planning.py       decides which offsets to upload; batches.py leaves out damaged ones
-    maintenance.py    adds ranges to upload again (rewriting.py): damaged ones, small and scattered ones
-                      (consolidation.py), and those that share an object with deleted records (erasure.py)
+    maintenance.py    picks ranges that must be uploaded again (rewriting.py): damaged ranges, small and scattered
+                      ranges (consolidation.py), and ranges that share an object with deleted records (erasure.py)
     choices.py        tells whether the backup has the records of the replica chosen after a divergence
     checker.py        compares the store with the latest point (check_jobs.py), and starts repairs
     writer.py         appends points, once ownership.py has found that the backup is this cluster's
-    expiry.py         deletes old points, also in a full store
+    expiry.py         deletes old points, even if the store is full
     final_point.py    the point that a broker writes when it stops
     jobs.py           the work of the I/O process
 

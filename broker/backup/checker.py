@@ -1,10 +1,12 @@
 """Periodically checks that the latest backup point can be restored, and starts repairing any damage.
 
-A check (check_jobs.py) runs concurrently with the writing of points, and does not delay them. Checks run at startup, at
-least every hour, at least four times per retention window, and when the tiered store changes.
+A backup point is a saved state of the cluster at one instant. A check (check_jobs.py) runs in the background, and does
+not delay new backup points. Checks run at startup, at least every hour, at least four times per retention window of the
+backup, and when the tiered store changes.
 
-Nothing is repaired in place: damaged data is uploaded again, and a new full point refers to the new copies. The damage
-stays reported until a later check reads the affected objects successfully, or until the backup no longer needs them.
+Nothing is repaired in place. The affected data is uploaded again, and a new full backup point refers to the new copies.
+The damage stays reported until a later check reads the affected objects successfully, or until the backup no longer
+needs them.
 
 The backup's state becomes `failing` in any of these cases:
 
@@ -67,13 +69,13 @@ class Checker:
         writer.on_loss = self._on_loss
 
     def _tiered_store_now(self) -> tuple[int, str | None]:
-        """Returns a value that changes whenever the tiered store may have different contents, so that the backup must
-        be checked again.
+        """Returns a value for detecting that the tiered store was replaced. If the value changes, the backup must be
+        checked again.
 
         The value changes in three cases:
 
-        - The tiered storage URL starts to lead to a different store, for example because a volume was unmounted.
-        - The URL leads to the original store again.
+        - The broker finds a different store at the tiered storage URL, for example because a volume was unmounted.
+        - The broker finds the original store there again.
         - The operator accepts the different store (`barnabas.tiered.accept.store`).
         """
         safeguards, config = self._context.replicas.safeguards, self._context.image().configs.of_cluster()
@@ -159,8 +161,9 @@ class Checker:
     async def check_final_point(self, header: PointHeader) -> None:
         """Checks that the backup point written at shutdown can be restored. Raises StoreError.
 
-        To keep the shutdown short, this normally reads back only the data objects that are known to be damaged. It
-        samples other objects only if the previous check failed.
+        To keep the shutdown short, this check downloads few data objects. If an earlier check found damaged objects,
+        this check downloads them to see whether the damage remains. A random sample of other objects is downloaded only
+        if the previous check failed.
         """
         self._take(*await self._check(header, self._seed if self.result.failure else None))
 

@@ -5,14 +5,18 @@ hold the records of a rejected replica. The comparison of leader epochs in plann
 diverged replicas can have the same epochs.
 
 So the brokers store each *choice*: the partition, and the leader epoch in which the chosen replica became leader. They
-report their choices to the backup coordinator with their log positions. Each partition's backup records the epoch of
-the last choice that it reflects (`chosen_epoch`). If a reported choice has a higher epoch, the chosen leader or a later
-leader uploads the partition again. If a rejected replica becomes leader again before its log is replaced, the choice is
-repeated in a later epoch.
+send their choices to the backup coordinator, along with their log positions.
 
-A broker reports the backup as "ok" only with the coordinator's confirmation. The coordinator must confirm that the
-backup reflects every choice known to that broker. If the coordinator runs a release that ignores choices, it never
-confirms any. This module does no I/O.
+For each partition, the backup stores the epoch of the last choice that it reflects (`chosen_epoch`). Suppose that
+`chosen_epoch` is 3, and a broker reports a choice with epoch 7. The whole partition is then uploaded again, by a leader
+with epoch 7 or higher.
+
+A rejected replica may become leader again before its log has been replaced. In that case the choice is made again, with
+a higher epoch.
+
+A broker reports the backup as "ok" only after the backup coordinator has confirmed every choice that the broker knows.
+A confirmation means that the backup reflects the choice. A backup coordinator from a release that ignores choices
+confirms none. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -24,10 +28,11 @@ from storage.backup.state import BackupState
 
 
 def list_backed_up(choices: Choices, latest: BackupState | None) -> Choices:
-    """Returns which replica the latest backup point holds, for each partition in `choices`.
+    """Returns, for each partition in `choices`, the last choice that the backup reflects.
 
-    When a partition's replicas have diverged, one of them is chosen as the leader. A `Choice` identifies that replica
-    by the leader epoch in which it was chosen. Partitions that are not in the backup are left out.
+    A `Choice` says which replica's records were kept after a partition's replicas diverged. A returned choice has the
+    leader epoch -1 if the backup reflects no choice for that partition. Partitions that are not in the backup are left
+    out.
     """
     known = {} if latest is None else latest.partitions
     return tuple(Choice(*each.key, known[each.key].chosen_epoch) for each in choices if each.key in known)

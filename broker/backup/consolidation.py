@@ -31,10 +31,9 @@ TINY_OBJECT_BYTES: Final = 1 << 20
 MANY_RANGES: Final = 32
 """A tiny object in the backup store is left alone if at least this many of its offset ranges are still in use.
 
-Consolidation normally uploads the ranges of tiny objects again, to combine them in larger objects. But when file
-descriptors are scarce, the uploader puts data from only about this many segment files into one object. If the logs are
-small, an object with this many ranges would then be replaced with one that is just as tiny. Every consolidation pass
-would repeat that useless upload.
+Consolidation normally uploads the ranges of tiny objects again, to combine them into larger objects. But when file
+descriptors are scarce, one upload reads only about `MANY_RANGES` segment files. With small logs, uploading that many
+ranges again would only produce another tiny object. Every consolidation pass would repeat the useless upload.
 """
 BYTES_PER_POINT: Final = OBJECT_BYTES_MAX
 BYTES_PER_NEW_BYTE: Final = 2

@@ -1,11 +1,11 @@
 """The backup coordinator: makes a backup point once per interval, if anything has changed. It runs on the active broker
 with the lowest id.
 
-1. Poll: the coordinator asks all brokers whether a log has changed. If neither a log nor the metadata has, it makes no
-   point. It then only checks occasionally whether a restored cluster has taken over the backup, or the store has been
-   replaced.
-2. Cut: all brokers pause their high watermarks, report them as their log *positions*, and let them advance again
-   (participant.py).
+1. Poll: the coordinator asks all brokers whether a log has changed. If the logs and the metadata are unchanged, it
+   makes no point. It then only checks occasionally whether a restored cluster has taken over the backup, or the store
+   has been replaced.
+2. Cut: all brokers briefly stop their high watermarks from advancing, and report those offsets to the coordinator
+   (participant.py). A reported offset is called the log's *position*.
 3. The coordinator brings its metadata up to date. It discards a position if the partition's leader epoch has changed
    since the cut.
 4. Each broker uploads the new records up to its positions.
@@ -14,8 +14,8 @@ with the lowest id.
 A partition without a valid position is *stale*. That is normal during an election, so the coordinator starts over. If
 the partition stays stale, points are written anyway and marked as incomplete.
 
-Steps 3 to 5 normally skip the partitions that are unchanged since the latest point. They process all partitions in
-these cases:
+Steps 3 to 5 normally process only the partitions that have changed since the latest point. But in these cases, they
+process all partitions:
 
 - The new point is a full one, rather than a list of changes.
 - The previous attempt did not succeed for all partitions.
@@ -70,10 +70,11 @@ class Cut(NamedTuple):
 
 
 class _Basis(NamedTuple):
-    """The draft of the next backup point and the topic metadata, saved right after a point was written.
+    """Two objects that the backup coordinator remembers after it has written a backup point.
 
-    At the next point, the backup coordinator checks whether it still has the same draft and the same topics. If so, it
-    processes only the partitions that have changed.
+    `draft` is the object in which the coordinator builds its points, and `topics` is the topic metadata. If neither
+    object has been replaced by the time of the next point, the coordinator processes only the partitions that have
+    changed.
     """
 
     draft: Draft
@@ -109,8 +110,10 @@ class Coordinator:
         partitions whose leaders reported no valid log position."""
         self._choices: Choices = ()
         self.backed_up_choices: Choices | None = None
-        """For each partition whose replicas had diverged, which replica's records the latest backup point holds (see
-        choices.py). It is None until the brokers have been polled."""
+        """The replica choices that the latest backup point reflects. None until the brokers have been polled.
+
+        When a partition's replicas have diverged, one replica is chosen and the others are rejected (see choices.py).
+        """
         self.rejected = ""
         """A description of the partitions whose replicas had diverged, and whose chosen replica may not be backed up
         yet.
@@ -271,9 +274,12 @@ class Coordinator:
     def _measure_rate(self, cut: Cut) -> None:
         """Updates the estimate of how many bytes are produced per backup interval.
 
-        The estimate sets how much old data a backup point may upload again for maintenance. A point that comes late has
-        the records of several intervals, so its new bytes are scaled down to one interval. Otherwise a late point would
-        raise the next point's budget, and that point would be later still.
+        Besides the new records, a backup point uploads some old data again, for example to erase deleted records. The
+        higher the estimate, the more old data a point may upload.
+
+        A late point has the new records of several intervals, so its byte count is scaled down to one interval.
+        Otherwise the estimate would rise, the next point would upload more old data, and that point would be even
+        later.
         """
         draft, interval_s = self._writer.draft, self._context.interval_s
         if self._last_cut_s is not None:
@@ -312,10 +318,11 @@ class Coordinator:
     def _keep_unlisted_records(self, image: MetadataImage) -> Generator[None, None, None]:
         """Keeps newly tiered records in the backup if a restore might not find them in tiered storage.
 
-        The backup normally drops records once they are in tiered storage. A restore finds those records through its
-        backup of the topic `__remote_log_metadata`, which lists the remote segments. But if a leader of that topic has
-        not reported its log position, the backed-up list may lack the newest segments. The records of those segments
-        must then stay in the backup.
+        The backup normally drops records once they are in tiered storage. To find those records, a restore needs the
+        list of remote segments. That list is in the topic `__remote_log_metadata`, which is backed up too.
+
+        If a leader of that topic has not reported its log position, the backed-up list may lack the newest segments.
+        The records of those segments must then stay in the backup.
         """
         positions = self._positions
         topic = image.topics.by_name.get(REMOTE_LOG_METADATA_TOPIC)
@@ -367,8 +374,8 @@ class Coordinator:
     def _is_erasure_due(self, now: Instant) -> bool:
         """Whether to start erasing deleted records from the backup store.
 
-        This is False until the brokers have reported their log positions once. Before that, it is unknown from which
-        logs compaction has removed records.
+        The result is False until the brokers have reported their log positions once. The backup coordinator needs those
+        reports to know which logs have lost records to compaction.
         """
         is_due = self._writer.erasure.is_due(now.wall_ms, self._context.config.barnabas_backup_window_ms)
         return is_due and self._last_cut_s is not None and not self._maintenance.is_erasing

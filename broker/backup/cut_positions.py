@@ -79,10 +79,13 @@ class CutPositions:
             yield
 
     def check_changed(self, changed: Iterable[PartitionKey]) -> Generator[None, None, bool]:
-        """Validates only the changed positions, as a shortcut for `check_all` while the topics are unchanged.
+        """Validates only the positions in `changed`. This is a faster alternative to `check_all`, and requires that the
+        topics have not changed.
 
-        Returns False if some partition has no valid position now, or had none at the previous check. The caller must
-        then run `check_all`.
+        Returns False in two cases, and the caller must then run `check_all`:
+
+        - The previous check left some partition without a valid position.
+        - One of the changed positions is missing or invalid.
         """
         if self.others:
             return False

@@ -37,11 +37,10 @@ class Draft:
         self.lost_keys: set[str] = set()
         """The keys of objects that are lost from the store, so that the new backup point must not refer to them."""
         self._damaged_logs: dict[PartitionKey, int] = {} if previous is None else previous._damaged_logs
-        """The compacted logs that must not be uploaded as a whole for now, each with the leader epoch in which this
-        applies.
+        """The compacted logs in which an upload has found damaged batches, each with the leader epoch of that upload.
 
-        An attempt to upload such a log has found damaged batches, of which the backup still has intact copies. The
-        backup keeps those copies, and tries again only when the partition has a new leader epoch.
+        The backup still has intact copies of these batches. To keep the copies, the whole log is not uploaded again
+        until the partition has a new leader epoch.
         """
         self._changed: set[PartitionKey] = set()
         """The partitions whose backup has changed in this draft. All other partitions are the same as in the latest
@@ -50,10 +49,10 @@ class Draft:
         self._changed_before: set[PartitionKey] = set() if previous is None else previous._changed
 
     def list_unsettled(self) -> set[PartitionKey]:
-        """Returns the partitions whose upload must be planned again even if their log position has not changed.
+        """Returns the partitions that may need an upload even if their log position has not changed.
 
-        These are the partitions whose backup has changed while this backup point or the previous one was being built.
-        Every other partition needed no upload last time, and still needs none if its log position is the same.
+        These are the partitions whose entry has changed in this draft or in the previous draft. Every other partition
+        needed no upload last time, and still needs none if its log position is the same.
         """
         return self._changed | self._changed_before
 

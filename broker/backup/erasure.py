@@ -8,9 +8,10 @@ deleted record can be in two places:
 - in a part of an object that the backup no longer refers to.
 
 The backup does not record what such unused parts contain. For example, consolidation uploads a range again, and forgets
-the old copy. So there is no list of all the objects that hold a given record. But a record is only ever copied to a
-newer object, so its forgotten copies are all in older objects. This module therefore tracks the newest object that may
-hold a deleted record, and assumes that all older objects may hold one too.
+the old copy. So there is no list of all the objects that hold a given record. But a record is always copied from an
+older object to a newer object. Every forgotten copy is therefore older than the copy that the backup uses. This module
+tracks the newest object that may hold a deleted record, and assumes that all older objects may hold deleted records
+too.
 
 Objects are rewritten at most once per retention window, and the old objects expire a window later. So deleted records
 leave the store within two windows, plus the time of the rewrite. If the log start offset lies inside a batch, that

@@ -56,8 +56,8 @@ class Expiry:
         """Returns the start time of the backup's retention window. Older backup points may expire.
 
         The window ends at the current time. If the wall clock were ahead, points would expire too early. So for a while
-        after startup, the current time is capped. The cap is the timestamp of the newest point that was found in the
-        store, plus the time since startup.
+        after startup, the broker's downtime is not counted. The current time is then taken to be at most `found_ms`
+        plus the time since startup. `found_ms` is the timestamp of the newest point that was already in the store.
         """
         context, running_s = self._context, self._clock.monotonic() - self._started_s
         now_ms = min(context.point_clock.wall_ms(), context.replicas.retention_clock.wall_ms())

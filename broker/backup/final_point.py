@@ -8,9 +8,9 @@ a point on its own:
 - If another broker has taken over, this broker still uploads the committed records. The new leader may be stopping too,
   and may never learn of its election.
 
-Such a point is not a consistent snapshot across brokers, so it marks all partitions that are not final as stale. When
-the last broker stops, all partitions are normally final. Nothing is missing then, and the point is marked as a clean
-stop. A single node gets there with one point.
+Such a point is not a consistent snapshot across brokers. So every partition that is not final is marked as *stale*: its
+backup may lack the latest records. When the last broker stops, all partitions are normally final. Nothing is missing
+then, and the point is marked as a clean stop. A single-node cluster needs only one point for a clean stop.
 
 After a clean stop, the operator may discard the disks and rely on the backup, and no coordinator is left to check it.
 So the broker that writes the last point also checks that point. It repairs the backup as far as its own logs allow.
@@ -42,8 +42,10 @@ from storage.remote.errors import DamagedCopyError, StoreAccessError, StoreError
 NO_LEADER_EPOCH: Final = -1
 RETRY_S: Final = 0.1
 REPAIRS_MAX: Final = 2
-"""The maximum number of times that a stopping broker repairs the backup and checks it again. Two rounds may be needed:
-the first repairs damaged backup points, and only then can a check find out that data objects are lost too.
+"""The maximum number of times that a stopping broker repairs the backup and checks it again.
+
+Two rounds may be needed, because a damaged backup point can hide the loss of data objects. A check finds that loss only
+after the point has been repaired.
 """
 
 
@@ -147,8 +149,9 @@ def _snapshots(
 ) -> tuple[dict[PartitionKey, LogSnapshot], dict[PartitionKey, LogSnapshot]]:
     """Takes the log snapshots for the backup point that is written at shutdown. Returns (final, others).
 
-    `final` has the partitions that no other broker has taken over. Their snapshots reach the log end. `others` has the
-    remaining partitions whose committed records are not all backed up. Their snapshots reach the high watermark.
+    - `final` has the partitions that no other broker has taken over. Their snapshots reach the log end offset.
+    - `others` has any other partition for which this broker holds committed records that the backup lacks. These
+      snapshots reach the high watermark.
     """
     final, others, node_id = {}, {}, context.config.node_id
     for replica in context.replicas:

@@ -38,9 +38,10 @@ class Piece(NamedTuple):
 class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
     """A log's offsets and list of segments at a cut, the instant that a backup point captures.
 
-    The records are uploaded some time after the cut, and compaction may run in between. Compaction may remove a record
-    from before the cut because of a newer record from after the cut. The backup point would then have neither record.
-    So the snapshot keeps the segments as they were at the cut.
+    The records are uploaded some time after the cut, and compaction may run in between. Suppose that a key has one
+    record before the cut, and a newer record after the cut. Compaction removes the older record, and the backup point
+    excludes the newer record. The key would be missing from the backup point. To prevent that, the snapshot keeps the
+    segments as they were at the cut.
 
     All snapshots of a cut are taken in a single loop iteration, so the constructor `of` has to be fast, and only copies
     references. A snapshot is reused for later cuts while all its fields still match the log (position_table.py). The
@@ -60,8 +61,8 @@ class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
     log_end_offset: int
     """The log end offset when the snapshot was taken.
 
-    The snapshot need not store the size of the log's last segment. That size is unchanged if the log still has this end
-    offset and has not been truncated since.
+    This field also reveals whether the log's last segment has grown. If the log still has this end offset and has not
+    been truncated, that segment's size is unchanged. So the snapshot needs no field for the size.
     """
 
     @classmethod
@@ -129,11 +130,11 @@ class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
         return max(min(self.log.end_offset_for_epoch(last_epoch).offset, last_offset, end_offset), 0)
 
     def lost_ranges(self, start_offset: int, end_offset: int) -> list[Gap]:
-        """Returns the offset ranges of lost records that have left no bytes in the segment files.
+        """Returns the offset ranges whose records are lost and completely absent from the segment files.
 
         The backup must record lost records as gaps, or they would look as if compaction had removed them. An upload
-        normally finds a gap when it reads a damaged batch. These ranges have no batches to read, so the upload needs
-        this list.
+        normally detects lost records by reading their damaged batch. In these ranges there is not even a damaged batch,
+        so the upload needs this list.
         """
         return [
             Gap(max(hole.start_offset, start_offset), min(hole.end_offset, end_offset))

@@ -82,8 +82,9 @@ class Outcome(enum.IntEnum):
     DONE = 0
     UNFINISHED = 1
     COMPACTED = 2
-    """Compaction has changed the offset range that was to be uploaded: the range lacks required records, or does not
-    have the required size.
+    """The upload is unusable, because compaction has removed records from the requested offset range.
+
+    This outcome occurs only if `Span.needs_all_records` is set, or if the range has become smaller than `Span.size`.
     """
 
 

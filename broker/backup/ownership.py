@@ -6,17 +6,19 @@ Three kinds of other cluster may write to the same store, and each is recognized
 - A cluster that was restored from this backup has a different *generation*: the id of the restore that its data comes
   from.
 - A copy of this cluster's data directories has the same cluster id and generation. But from the moment of copying on,
-  the two clusters write different metadata records. So the writer of a backup point first commits a new metadata
-  record, and names that record in the point. The other cluster has a different record at that offset, or none.
+  the two clusters write different metadata records. So a broker commits a new metadata record before it writes a backup
+  point. The point stores that record's offset, epoch and timestamp. The other cluster has a different record at that
+  offset, or none.
 
-Having the named record is thus the proof of ownership. But retention, a repair or a new disk can remove the record from
-a broker's metadata log. Then there are other proofs:
+A cluster thus proves its ownership by having the metadata record that the latest point refers to. But retention, a
+repair or a new disk can remove the record from a broker's metadata log. The broker then accepts any of these proofs
+instead:
 
-- The point's writer has also saved the record's identity in a file.
-- Another broker of this cluster may have the record.
-- A broker process of this cluster may have been running since the point was written.
+- The broker has the record's offset, epoch and timestamp in a file. It saves them whenever it writes a point.
+- Another broker of this cluster has the record.
+- A broker process of this cluster has been running since the point was written.
 
-The owner also writes a new point as soon as it deletes the named record from its log.
+The owner also writes a new point as soon as it deletes that record from its metadata log.
 
 A takeover can happen by accident. A node that starts while its disk is not mounted restores itself from the backup, and
 so takes the backup over. Later, the node starts with its real disk again. It takes the backup back automatically if
@@ -200,8 +202,10 @@ def adopt(state: BackupState, generation: str) -> BackupState:
     This is needed in two cases: this cluster was restored from the backup, or it takes its backup back from a restored
     cluster. `generation` is the id of the restore that created this cluster.
 
-    The next backup point must be a full point. The result has the leader epoch -1 for every partition. No leader has
-    that epoch, so each leader compares the partition's backup with its log before it uploads more.
+    The next backup point must be a full point.
+
+    In the result, every partition has the leader epoch -1. When the backup's epoch differs from a leader's own, the
+    leader compares the backup with its log before uploading more. So the -1 forces that comparison for every partition.
     """
     header = replace(
         state.header,

@@ -6,10 +6,11 @@ backup's last offset with its own log, as it does for a follower. The backup the
 
 Compacted logs need care. Suppose that the backup has a record, and the log later gets a tombstone for its key. If
 compaction removes the tombstone before it is uploaded, a restore would bring the record back. The same goes for an
-abort marker. So new records are added to a compacted log's backup only if both hold: they reach the log's end, and
-compaction has removed none of them. Otherwise the whole log is uploaded again, from one snapshot of its segments.
+abort marker. So the plan for a compacted log covers all new records up to the log's end. If compaction has already
+removed any of the new records, the whole log is uploaded again, from one snapshot of its segments.
 
-Damaged batches are left out, and recorded as gaps. An upload with a new gap does not replace intact ranges.
+An upload skips damaged batches, and records their offsets as gaps. If the backup already has intact copies of those
+batches, it keeps the copies and discards the upload.
 """
 
 from __future__ import annotations
@@ -52,9 +53,8 @@ class Applied(NamedTuple):
     far, and the next upload continues from there.
     """
     is_log_damaged: bool = False
-    """Whether an upload of the whole log was discarded because some of the log's batches are damaged.
-
-    Such an upload is discarded if the existing backup still has intact copies of those batches.
+    """Whether an upload of the whole log was discarded because of damaged batches. That happens only if the existing
+    backup has intact copies of those batches.
     """
 
 
@@ -95,14 +95,14 @@ def plan(
 
 
 def without_new_remote_segments(old: PartitionBackup | None, position: Position) -> Position:
-    """Returns `position` with a lower tiered end offset, so that newly tiered records stay in the backup.
+    """Returns a copy of `position` that ignores the remote segments added since the partition's current backup (`old`).
 
-    The backup normally drops the records below the tiered end offset, because a restore finds them in tiered storage.
-    For that, the backup must include an up-to-date list of the remote segments. Call this function when the backed-up
-    list is outdated. It lowers the tiered end offset to its value in `old`, the partition's current backup.
+    The backup normally drops the records that are in tiered storage. A restore finds those records through a backed-up
+    list of the remote segments. Call this function when that list may lack the newest segments. The function lowers
+    `tiered_end_offset` to its value in `old`, so the backup keeps the records of those segments.
 
-    Some newly tiered records may already be gone from the local disk without ever having been backed up. The backup
-    cannot keep those, so `position` is then returned unchanged.
+    Some of those records may be neither in the backup nor on the local disk any more. The backup cannot keep them, so
+    `position` is then returned unchanged.
     """
     tiered_end = 0 if old is None else old.tiered_end_offset
     uploaded_end = old.ranges[-1].end_offset if old is not None and old.ranges and not old.needs_upload else 0

@@ -65,7 +65,10 @@ class PositionTable:
         """Returns the log offsets (positions) for this broker's next report to the backup coordinator.
 
         The result has only the logs that may have changed since the last report. A partition that was removed maps to
-        None. Pass the result to `report` before calling `take_snapshots` again.
+        None.
+
+        For each report, call `take_snapshots`, then this method, and then `report` with this method's result. Do not
+        call `take_snapshots` again in between.
         """
         found: dict[PartitionKey, Position | None] = {}
         for key in self._outdated | self._incomplete:

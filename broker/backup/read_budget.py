@@ -12,8 +12,9 @@ CHECK_BYTES_MAX: Final = 64 << 20
 more checks instead.
 """
 SAVED_BYTES_MAX: Final = 4 << 20
-"""The initial budget of bytes that the backup's checks may read from the store. If a check leaves some of the budget
-unused, at most this many bytes carry over to the next check.
+"""The most bytes of unused read budget that carry over from one backup check to the next.
+
+A new `ReadBudget` also starts with this many bytes.
 """
 
 

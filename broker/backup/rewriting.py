@@ -1,8 +1,9 @@
-"""Re-uploads offset ranges that the backup already has. The work is spread over many backup points. Does no I/O.
+"""Plans the re-upload of offset ranges that the backup already has. Does no I/O.
 
-Consolidation, erasure and repair each make *passes* over all partitions. One backup point does only a part of a pass,
-and the next point continues from there. So a pass eventually reaches the last partition, even if there is always new
-work in the first ones.
+Consolidation, erasure and repair each re-upload ranges in *passes* over all partitions. The backup coordinator
+regularly creates a backup point (a restorable state of the cluster). Each time, it also does a part of the pass, and
+continues where it last stopped. So a pass eventually reaches the last partition, even if the first partitions always
+have new work.
 
 The backup of a compacted log must not mix ranges from before and after a compaction (planning.py says why). So a
 re-uploaded range replaces the old ranges only if it has the same size. An equal size shows that compaction has not
@@ -45,9 +46,9 @@ class RewritePass:
         """Prepares a pass over the partitions in `keys`, to re-upload the backed-up offset ranges that `choose`
         selects.
 
-        A range that compaction has changed can be replaced only by uploading its whole log. By default, the pass does
-        that for small logs, and leaves the range as it is in large logs. With `is_required`, the pass uploads logs of
-        any size.
+        If compaction has changed a range since its backup, that range cannot be re-uploaded alone. The partition's
+        whole log must be uploaded instead. By default, the pass does that only for logs up to COMPACTED_BYTES_MAX. For
+        a larger log, the backup keeps the old range. `is_required` removes this size limit.
         """
         self._keys = list(keys)
         self._choose = choose

@@ -100,10 +100,10 @@ class BackupService:
         value is kept when another broker becomes the backup coordinator.
         """
         self._deletions: dict[Uuid, float] = {}
-        """The remote segments whose deletion is waiting for the backup to catch up, as a map from segment id to a time.
+        """The remote segments whose deletion is waiting for the backup to catch up.
 
-        At that time, `may_delete` first found that no backup point should need the segment. The segment may be deleted
-        once the backup has all records that were committed by then.
+        Maps each segment's id to the monotonic time at which `may_delete` first found the segment to be expired. The
+        segment may be deleted once the backup has all records that were committed before that time.
         """
 
     @property
@@ -188,13 +188,15 @@ class BackupService:
     def may_delete(self, segment_id: Uuid, time_ms: int) -> bool:
         """Whether a remote segment may be deleted, because no backup point needs it any more.
 
-        `time_ms` is when the segment was marked for deletion. Two conditions must hold:
+        `time_ms` is when the segment was marked for deletion. A segment has to pass two stages, so the first call for a
+        segment always returns False:
 
-        1. `time_ms` is before the oldest backup point, so no point should refer to the segment.
-        2. The backup has caught up with the logs since this method first found condition 1 true.
+        1. The segment expires: `time_ms` is now before the oldest backup point, so no point should refer to the
+           segment. This method notes when it first sees the segment expired.
+        2. The backup catches up: it has all records that were committed before the noted time.
 
-        Condition 1 relies on wall clocks. Even if these are wrong, condition 2 ensures that the latest point does not
-        need the segment.
+        Stage 1 relies on wall clocks. Even if the clocks are wrong, stage 2 ensures that the latest backup point does
+        not need the segment.
         """
         # In the other states the age may be from the store, and so from a wall clock.
         is_current = self.status.state in (State.OK, State.DAMAGED)
@@ -303,8 +305,8 @@ class BackupService:
 
         - The operator has ordered this cluster to take the backup over.
         - The backup URL led to another cluster's store for a while, and now leads to this cluster's store again.
-        - No broker had the metadata record that proves ownership, and now one has. While the record is still missing,
-          this method raises FencedError.
+        - The backup stopped because no broker had the metadata record that proves ownership, and a broker has that
+          record now. If the record is still missing, this method raises FencedError.
         """
         context, known = self._context, self._context.known_store.store.id
         if isinstance(self._fence, TakenOverError) and self._fence.generation == generation_to_replace(context):

@@ -4,7 +4,8 @@ For each object, a thread finds the byte ranges in the segment files, and opens 
 and uploads the bytes. If retention, compaction or truncation changes a log meanwhile, that log's upload stays
 unfinished, and the other logs continue. An offset range that the backup coordinator has requested is called a *span*.
 
-A broker writes one more object for every 2,000 partitions that change within a backup interval.
+An object holds data from about 2,000 segment files at most (`FILES_MAX`). So if 10,000 of a broker's partitions get new
+records within a backup interval, the broker writes about five objects, even for very little data.
 """
 
 from __future__ import annotations
@@ -136,8 +137,8 @@ def _add_result(planned: _PlannedRange, key: str, uploaded: UploadedRange) -> No
     """Records that one part of a span has been uploaded. A span is an offset range that the backup coordinator has
     requested, and a large span is uploaded in several parts.
 
-    A part without any intact batch gets no entry in the span's result. The entry of a neighbouring part is extended
-    over its offsets instead.
+    Normally each part adds one `Range` to the span's result. A part without any intact batch adds no `Range`. That
+    part's offsets are included in the previous `Range`, or else in the next one.
     """
     upload, end_offset = planned.upload, planned.end_offset
     ranges, last_epoch = upload.result.ranges, upload.snapshot.epoch_at(end_offset - 1)

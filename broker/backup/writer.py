@@ -86,11 +86,13 @@ class PointWriter:
         """When `latest` was last known to be the store's latest point."""
         self._digest = MetadataDigest(self._executor)
         self._replaced: PointHeader | None = None
-        """The header of the previous owner's last backup point, or None if this writer has not taken a backup over.
+        """The stored header of the last backup point that another cluster wrote before this cluster took the backup
+        over. None if this writer has not taken a backup over.
 
-        A takeover happens when this cluster was restored from the backup, or takes its backup back from a restored
-        cluster. The header in `latest` is then modified in memory, and no longer matches the store. So `sync` compares
-        the store with this original header, until this cluster has written a point of its own.
+        A restored cluster takes the backup over from the original cluster, and the original may later take it back.
+        During a takeover, the writer changes the header in `latest`, but only in memory. To detect changes in the
+        store, `sync` needs the unchanged header. It uses this field until this cluster has written its own backup
+        point.
         """
         self._is_prepared = False
         self.on_loss: Callable[[str], None] = lambda problem: None
@@ -127,8 +129,10 @@ class PointWriter:
 
     @property
     def is_proof_deleted(self) -> bool:
-        """Whether the metadata record that the latest backup point names has been deleted from the metadata log. That
-        record is this cluster's proof that it owns the backup.
+        """Whether the metadata log has deleted the record that proves that this cluster owns the backup.
+
+        Each backup point refers to one record of the metadata log. The latest point's record is the proof of ownership
+        (ownership.py).
         """
         return self.latest is not None and self.latest.header.metadata_offset < self._context.metadata_start_offset()
 

@@ -3,7 +3,7 @@
     EnvelopeRequest.request_data     header and body, as the client could have sent them
     .request_principal               int16 version, DefaultPrincipalData
     .client_host_address             4 or 16 bytes
-    EnvelopeResponse.response_data   header and body; null beside an error of the envelope itself
+    EnvelopeResponse.response_data   header and body; null if the envelope itself has an error
 
 Counterpart: EnvelopeUtils, ForwardingManager.buildEnvelopeRequest, DefaultKafkaPrincipalBuilder (KIP-590).
 """
@@ -90,7 +90,7 @@ def response_data(response: Message, forwarded: ForwardedRequest) -> Generator[N
 
 def read_response(envelope: EnvelopeResponse, request: Message, version: int) -> Generator[None, None, Message]:
     """Decodes the response in an envelope. This is a generator that yields wherever the caller may pause it. Raises
-    ApiError if the envelope itself has an error.
+    ApiError if the envelope itself has an error, or if the response cannot be decoded.
     """
     if envelope.error_code:
         raise ApiError(ErrorCode(envelope.error_code))

@@ -4,8 +4,9 @@ A probe opens a new connection and closes it without sending anything. An existi
 because a new firewall rule often leaves existing connections open. No login is attempted. The peer's kernel accepts the
 connection, so the probe succeeds even if the peer's process is too busy to respond.
 
-A broker is probed only if it keeps probes out of its metrics, limits and log (`broker/network/server/probe_filter.py`).
-Apache Kafka brokers and older releases do not, so they are never probed.
+A probe should not show up in the peer's metrics or log, or count against its connection limits. So only brokers that
+filter out probes are probed (`broker/network/server/probe_filter.py`). Apache Kafka and older Barnabas releases have no
+such filter.
 """
 
 from __future__ import annotations
@@ -37,10 +38,10 @@ UNROUTED_INTERVAL_S: Final = 30.0
 """The time between connection attempts (probes) to another broker's client listener, if no attempt has ever
 succeeded."""
 RECENT_FAILURE_S: Final = 15.0
-"""After a connection attempt (probe) to another broker's listener fails, this broker's health reports mark the listener
-as recently failed for this long.
+"""How long health reports mark a listener as recently failed, after a connection attempt (probe) to it has failed.
 
-Brokers notice the repair of a listener at different times. This period is long enough for all of them to probe the
+When a blocked port opens again, broker 1 may already reach it while broker 2 still reports a failure. Without the mark
+in broker 1's report, the fault would seem to be at broker 2. This period is long enough for every broker to probe the
 listener again and report the result.
 """
 PEERS_MAX: Final = 4

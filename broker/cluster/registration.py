@@ -298,8 +298,8 @@ class BrokerLifecycle:
         The reaction depends on the broker's state:
 
         - A broker in controlled shutdown stops, because it has no leaderships left to hand over.
-        - A starting broker registers again, because its first registration may have gone to the wrong controller
-          quorum. A voter with an empty disk can form a second quorum by mistake (raft/second_quorum.py).
+        - A starting broker registers again. A controller with an empty disk can form a second quorum by mistake
+          (raft/second_quorum.py), and the broker may have registered with that quorum.
         """
         if self._state is BrokerState.STARTING:
             self._is_registered = False

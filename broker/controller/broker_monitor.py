@@ -13,8 +13,10 @@ when the broker is unfenced.
 Two kinds of broker are still fenced only when their session expires:
 
 - A hung or unreachable broker, because it does not refuse connections.
-- A broker that this node has never reached. But once its heartbeat connection is gone, a new process with the same log
-  directories may replace it immediately.
+- A broker that this node has never reached.
+
+If a broker's heartbeat connection has broken, a new process with the same log directories may replace the broker
+immediately. The new process does not have to wait until the broker is fenced.
 
 Apache Kafka has no counterpart: it notices a killed broker only after `broker.session.timeout.ms`.
 """

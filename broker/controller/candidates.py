@@ -2,14 +2,15 @@
 logs, and elects the candidate with the longest log.
 
 When a replica restarts after an unclean shutdown, Kafka drops it from the eligible leader replicas. In Barnabas the
-replica becomes a *candidate* instead, and stays one until the partition acknowledges another record.
+replica becomes a *candidate* instead. The partition keeps its candidates until its ISR is large enough to acknowledge
+writes again.
 
 The controller also needs to know whether a candidate's log is still intact. So it stores a broker epoch with each
 candidate, and the log counts as intact only while the broker still has that epoch. Every restart gives the broker a new
 epoch. If the log has survived the restart intact, the controller stores the new epoch.
 
-A controller that does not track candidates may handle a restart too. That is safe: the stored epoch stays old, so the
-log no longer counts as intact.
+Suppose that a broker restarts while the active controller is one that does not track candidates. The stored epoch is
+then not updated. That is safe, because the broker's log no longer counts as intact.
 """
 
 from __future__ import annotations
@@ -29,11 +30,11 @@ class Restart(NamedTuple):
     is_clean: bool
     intact: IntactLogs | None
     had_log_recovery: bool
-    """Whether the broker's previous process ran a release that reports the state of its logs after a crash.
+    """Whether the broker's registration before this restart had `has_log_recovery`. That flag means that a broker
+    reports the state of its logs to the controller after a crash.
 
-    This is False if that process ran Apache Kafka or an older Barnabas release. After a crash of such a process,
-    nothing proves that a log is intact. The controller then elects leaders by Kafka's rules, instead of comparing the
-    replicas' logs.
+    Apache Kafka and older Barnabas releases do not set the flag. After such a broker crashes, nothing proves that its
+    logs are intact. The controller then elects leaders by Kafka's rules, instead of comparing the replicas' logs.
     """
 
     def has_kept(self, topic_id: Uuid, partition: int) -> bool:
@@ -66,8 +67,11 @@ def update_candidates(
     Candidates matter when no replica is in the ISR or among the eligible leader replicas (ELR). The controller then
     elects the candidate with the longest log.
 
-    The new list has the existing candidates (`known`), plus the replicas that are just being dropped from the ISR and
-    ELR (`leaving`). If a broker has restarted, `cluster` must already have its new registration.
+    The new list combines the existing candidates (`known`) with the replicas that the current partition change removes
+    from the ISR and ELR (`leaving`).
+
+    `restart` describes the broker restart that caused the change, if any. `cluster` must already contain that broker's
+    new registration.
     """
     epochs = {each.broker_id: each.intact_epoch for each in known}
     for each in leaving:

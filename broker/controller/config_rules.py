@@ -88,10 +88,9 @@ class NodeConfigRules:
         """Returns the value that a topic or broker inherits if it does not set `key` itself. Returns None if only the
         built-in default applies.
 
-        The value may come from a properties file, but the controller can read only its own node's file. So a value in
-        another broker's file is missed. That matters if an APPEND or SUBTRACT changes a list from that file. In that
-        case the other broker computes the new list itself, before it forwards the request
-        (`broker/api/handlers/incremental_alter_configs.py`).
+        The controller can read only its own node's properties file, so this method misses a value in another broker's
+        file. An APPEND or SUBTRACT needs that value to compute the new list. The other broker therefore computes the
+        list itself, and forwards the request as a SET (`broker/api/handlers/incremental_alter_configs.py`).
         """
         if resource.type == ResourceType.TOPIC:
             return self.topic_value(key, {}, broker, cluster)

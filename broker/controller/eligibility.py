@@ -90,12 +90,13 @@ def remove_stale_replicas(view: ControllerView) -> Steps[list[VersionedRecord]]:
     """Returns records that remove possibly incomplete replicas from the eligible leader replicas (ELR) of all
     partitions. Runs when this controller becomes active.
 
-    Apache Kafka and earlier Barnabas releases can leave such a replica in the ELR. First a reassignment removes the
-    replica from the partition, but not from the ELR. Then a second reassignment adds the replica back. It now has an
-    empty log, and is still listed as eligible.
+    Apache Kafka and earlier Barnabas releases can leave an incomplete replica in the ELR. First a reassignment removes
+    the replica from the partition, but not from the ELR. Then a second reassignment adds the replica back. The replica
+    now has an empty log, and is still listed as eligible.
 
-    In the metadata, this looks the same as a newly added replica that caught up and then became eligible. So every
-    replica that a reassignment is still adding is removed from the ELR, unless it was the partition's last leader.
+    But a replica that is being added may also have caught up, and so belong in the ELR. The metadata does not show
+    which case applies. To be safe, this function removes from the ELR every replica that a reassignment is still
+    adding. Only the partition's last leader is exempt.
     """
     records: list[VersionedRecord] = []
     for topic, index, partition in (yield from concerned_partitions(view.image, lambda each: bool(each.elr))):

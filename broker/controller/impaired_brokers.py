@@ -31,15 +31,16 @@ logger = logging.getLogger(__name__)
 
 DEMOTION_S: Final = 180.0
 RESIGN_INTERVAL_S: Final = 60.0
-"""The minimum time before a controller resigns a second time because its own machine is impaired.
+"""The minimum time between two resignations of a controller on an impaired machine.
 
-An active controller normally resigns if its machine has a hung disk or a blocked port. If it is elected again within
-this time, it stays active, and moves the partition leaderships off its machine's broker itself.
+An active controller normally resigns if its machine has a hung disk or a blocked port. It may be elected again within
+this interval. It then stays active, and moves the partition leaderships away from the broker on that machine.
 """
 VERDICTS_PER_ROUND: Final = 3
-"""How many times per heartbeat round the controller evaluates the brokers' health reports. In one round, each broker
-sends one report. For example, with 30 brokers the controller evaluates after every 10 reports. A changed report
-triggers an evaluation at once.
+"""How many times per heartbeat interval the controller evaluates the brokers' health reports.
+
+For example, 30 brokers send 30 reports per interval, so the controller evaluates after every 10 reports. A changed
+report triggers an evaluation at once.
 """
 
 
@@ -51,11 +52,11 @@ class _ReceivedReport(NamedTuple):
     summary: object
 
     def drop_restarted_peers(self, cluster: ClusterImage) -> HealthReport:
-        """Returns a copy of the health report without outdated probe results: those about brokers that have restarted
-        since the probe.
+        """Returns a copy of the health report, without the probe results for peers that have since restarted.
 
-        A broker's epoch is the offset of its registration record. If the report's sender had not yet replayed that
-        offset, the sender was probing the broker's previous process.
+        A peer registers again when it restarts, and its broker epoch is the offset of the new registration record.
+        `metadata_offset` says how far the report's sender had replayed the metadata log. If the peer's epoch is higher,
+        the sender was still probing the peer's previous process.
         """
         current = (each for each in self.report.listeners if cluster.broker_epoch(each.node) <= self.metadata_offset)
         return replace(self.report, listeners=tuple(current))
@@ -74,11 +75,11 @@ class ImpairedBrokers:
         self._resigned_s = -math.inf
         self._unjudged_reports = 0
         self._left_isrs: dict[Impairment, set[tuple[Uuid, int]]] = {}
-        """For each impaired broker, the (topic id, partition) pairs from whose ISRs the controller has already removed
-        that broker once.
+        """For each impaired broker, the partitions in which the controller has already removed the broker from the ISR.
+        Each partition is a pair of topic id and partition number.
 
-        If the broker rejoins one of these ISRs, it is evidently able to replicate the partition, and is not removed
-        again.
+        If the broker rejoins one of these ISRs as a follower, it is evidently able to replicate the partition, and is
+        not removed again.
         """
         self._impairments: dict[int, Impairment] = {}
         self.demoted: dict[int, float] = {}

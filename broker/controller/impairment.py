@@ -4,9 +4,10 @@ A broker is declared impaired only if two conditions hold:
 
 - Every active broker sends health reports. Apache Kafka brokers and older releases send none, so a cluster with such a
   broker never has an impaired one.
-- All faults in the reports point to the same machine. A client port that is unreachable on every broker does not count
-  as a fault. If it counted, the faults would always point to all machines, and a real fault of one machine would be
-  missed.
+- All faults in the reports point to the same machine.
+
+A client port that is unreachable on every broker is ignored. Otherwise every machine would have a fault, and the second
+condition could not hold even when one machine really fails.
 
 This module does no I/O; `impaired_brokers.py` acts on its result.
 

@@ -98,11 +98,12 @@ def leader_and_isr_records(
     """Returns the records that update the leaders and ISRs of `partitions` when one broker goes down or comes back.
 
     The metadata image does not show the broker's new state yet. So `broker_to_add` is treated as alive, and
-    `broker_to_remove` as dead, whatever the image says.
+    `broker_to_remove` as dead, whatever the image says. The replicas of `broker_to_remove` in `lost_directories` are
+    marked as lost.
 
-    `restart` is set if the broker is registering after a restart. If its shutdown was unclean, it may have lost
-    acknowledged records, and is removed from the eligible leader replicas (ELR) too. If `broker_to_remove` has replicas
-    in `lost_directories`, these replicas are marked as lost.
+    `restart` describes a broker that is registering after a restart. An unclean shutdown may have cost that broker
+    acknowledged records. So after an unclean shutdown, the broker is also removed from the eligible leader replicas
+    (ELR).
     """
 
     def is_acceptable(broker_id: int) -> bool:
@@ -153,10 +154,9 @@ def reported_log_records(view: ControllerView, reports: LogReports) -> Steps[lis
 def full_disk_records(view: ControllerView, broker_id: int) -> Steps[list[VersionedRecord]]:
     """Returns records that move the leaderships on the broker's full disks to in-sync replicas with free space.
 
-    The broker is also removed from the ISR, provided that enough replicas remain. If the broker stays in the ISR, the
-    new leader has to wait for the broker to replicate each write, and that can take long. For example, the broker's
-    metadata log may be on the full disk too. The broker then cannot learn who the new leader is, and never fetches from
-    it.
+    The records also remove the broker from each of these ISRs, provided that enough replicas remain. The removal spares
+    the new leader a possibly long wait for the broker's fetches. Those fetches may even never come: if the broker's
+    metadata log is on the full disk too, the broker cannot learn who the new leader is.
     """
 
     def is_concerned(partition: PartitionRegistration) -> bool:
@@ -183,9 +183,8 @@ def impaired_broker_records(
 
     If the broker cannot even replicate as a follower, it is also removed from each ISR that has enough other replicas.
 
-    `left_isrs` has the partitions from whose ISRs earlier calls have removed the broker, and this call adds to it. If
-    the broker has rejoined one of these ISRs as a follower, it evidently can replicate that partition, and is not
-    removed again.
+    Each such partition is added to `left_isrs`, which the caller keeps between calls. The broker may later rejoin one
+    of these ISRs as a follower. That proves that the broker can replicate the partition, so it is not removed again.
 
     `others` are the other impaired brokers on the same machine, which must not become leaders.
     """

@@ -59,14 +59,13 @@ class ElectionState(NamedTuple):
     intact: Collection[int]
     """The replicas in `members` that provably still have all acknowledged records."""
     fallback: int | None
-    """The broker id of the partition's last leader, or None.
+    """The broker id of the partition's last leader, or None if its log report cannot justify an unclean election.
 
-    To elect the replica with the longest log, the controller waits for the replicas to report where their logs end. If
-    some do not report in time, an unclean election may go ahead without them, provided that the last leader has
-    reported.
+    The controller waits for the replicas to report where their logs end. If some replicas do not report in time, an
+    unclean election may go ahead once the last leader has reported.
 
-    The last leader's report is not enough if a replica in the ELR (eligible leader replicas) stopped before the leader
-    did. That replica may still have records that the leader lost in its crash. The value is None in that case.
+    The value is None if one of the eligible leader replicas (ELR) stopped earlier than the leader. The leader may have
+    lost records in its crash, and that replica may still have them.
     """
     waited_s: float
 
@@ -123,12 +122,14 @@ def choose_leader(
 def _is_replaceable(broker_id: int, state: ElectionState) -> bool:
     """Whether to leave a replica out of the election because its log end looks corrupt.
 
-    A flipped bit in the offset of a log's last batch can make that log seem the longest. The damage shows as a gap in
-    the offsets before the last batch. A replica with such a gap is left out only if another replica can take its place.
-    That other replica must be a former ISR or ELR member without such a gap. Its log must also be at least as complete.
+    A flipped bit in the offset or leader epoch of a log's last batch can make that log seem the longest. A broker that
+    suspects such damage reports where its log probably ends (`suspect_end`).
 
-    Compaction also leaves gaps in the offsets, but only among old records. The log of an in-sync replica ends with
-    newer records, so these gaps are not mistaken for damage.
+    The suspect replica is left out only if another replica can take its place. The substitute must be a former ISR or
+    ELR member, must not be suspect itself, and must have a log that is at least as complete.
+
+    A damaged offset shows as a gap before the last batch. Compaction leaves gaps too, but only among old records, and
+    not at the end of an in-sync replica's log.
     """
     report = state.reports[broker_id]
     if report.suspect_end == UNKNOWN:

@@ -6,13 +6,14 @@ returns a record with only the changed fields, or None if nothing changes.
 
 The rules for elections:
 
-- A new leader comes from the ISR, or from the ELR if the ISR is empty. Any other replica needs an unclean election,
-  which shrinks the ISR to the new leader and marks the partition as recovering.
-- If no replica qualifies, the one with the longest log is elected (longest_log.py). If that log may lack records, a
-  possible data loss is recorded.
-- Logs cannot be compared if some of the brokers do not support reporting them. Then the last known leader is elected
-  once the ISR and the ELR are empty, unless its log has been recreated.
-- A replica is elected only as a last resort if its disk is full, or if its broker was recently impaired.
+- A new leader normally comes from the ISR, or from the ELR if the ISR is empty.
+- If no such replica can lead, the brokers report their logs, and the replica with the longest log is elected
+  (longest_log.py). If that log may lack records, a possible data loss is recorded.
+- Some brokers may not support these reports. In that case, the last known leader is elected once the ISR and the ELR
+  are empty, unless its log has been recreated.
+- Electing any other replica is an unclean election. An unclean election shrinks the ISR to the new leader, and marks
+  the partition as recovering.
+- Replicas on a full disk or on a recently impaired broker are the last choice.
 
 Invariants:
 
@@ -159,12 +160,12 @@ class PartitionChange:
     def _empty_doubtful_isr(self) -> None:
         """Empties the new ISR if its members cannot be trusted to be in sync. That is so in two cases:
 
-        - The partition is leaderless, and its stored ISR lists replicas only because it must not be empty
-          (`_is_isr_stale`).
-        - The ISR is shrinking, and all its remaining brokers may be dead too. For example, several brokers fail at
-          once, and are fenced one by one. Suppose that the last of them stayed in the ISR alone. The controller would
-          have to assume that this broker has acknowledged records that the others lack. The partition would then have
-          no leader until this broker came back.
+        - The partition is leaderless, and the ISR in the metadata is outdated (`_is_isr_stale`).
+        - The ISR is shrinking, and all the brokers that would remain in it may be dead too.
+
+        An example of the second case: brokers 1 and 2 fail at once, and the controller fences broker 1 first. With an
+        ISR of only broker 2, the controller would have to assume that broker 2 has acknowledged further records alone.
+        The partition would then have no leader until broker 2 came back.
         """
         if self._is_isr_stale:
             self.isr = ()

@@ -41,10 +41,11 @@ class _ChangeCategory:
 
     def __init__(self, summary: str, group: str, level: int = logging.INFO) -> None:
         """Creates a category of partition changes. Changes beyond the limit on log lines are reported in one summary
-        line.
+        line, such as:
 
-        The summary line is built from two format strings. `summary` is formatted with the total number of changes.
-        `group` is formatted once for each group of similar changes, with the values that these changes share.
+            12 more partitions have been moved: 8 from 1 to 2; 4 from 1 to 3
+
+        In this example, `summary` is "{} more partitions have been moved", and `group` is "from %s to %s".
         """
         self._summary = summary
         self._group = group
@@ -198,11 +199,14 @@ class PartitionChangeLogger:
 
 
 def _was_in_sync(before: PartitionRegistration, record: PartitionChangeRecord) -> bool:
-    """Whether the leader that `record` elects has all acknowledged records.
+    """Whether a partition's newly elected leader has all data that was acknowledged to producers.
 
-    That is so if the new leader was in the ISR or ELR before. It is also so if the record completes a reassignment:
-    such a record can add a caught-up replica to the ISR and elect it in one step. A record that cancels a reassignment
-    is different. It may put a replica into the ISR although no leader has confirmed that the replica is in sync.
+    `record` is the metadata change that elects the leader. The result is True if the new leader was in the ISR or ELR
+    before the change.
+
+    A change can also add a replica to the ISR and elect that replica in one step. If the change completes a
+    reassignment, the replica has caught up, and the result is True. If the change cancels a reassignment, the result is
+    False, because the replica may never have caught up.
     """
     if record.leader in before.isr or record.leader in before.elr:
         return True

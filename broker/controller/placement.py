@@ -16,9 +16,8 @@ Some brokers are avoided:
 - A fenced broker gets replicas only if there are too few unfenced brokers. It is never the first replica, which is the
   preferred leader.
 - A broker whose directories are all cordoned gets no replicas.
-- A broker that is shutting down gets no replicas either. There is an exception if the cluster enforces a minimum number
-  of replicas. Leaving the broker out could then make topic creation fail during a restart, so it is treated like a
-  fenced broker.
+- A broker that is shutting down normally gets no replicas either. But if barnabas.topic.min.replicas is above 1, such a
+  broker is treated like a fenced broker. That keeps topic creation from failing for lack of brokers during a restart.
 - A broker with full disks gets no replicas, as long as the other brokers cover enough racks and machines. Otherwise it
   gets its usual share of replicas, because an assignment lasts much longer than a disk stays full. Even then, it is not
   made a preferred leader.
@@ -165,7 +164,11 @@ class _Broker(NamedTuple):
 
 class _Brokers:
     """A circular list of brokers for round-robin placement. Neighbours in the list are on different machines where
-    possible. Each round of placement starts its search for a broker one position later than the previous round."""
+    possible.
+
+    A *round* is the placement of one partition. `next` searches the list from a start position, which advances by one
+    for each new round.
+    """
 
     def __init__(self, brokers: list[_Broker], random: Random) -> None:
         self._ring = _interleave_machines(sorted(brokers, key=lambda broker: broker.id))

@@ -4,9 +4,9 @@ as part of an ISR change.
 During a reassignment, the partition's replica list has the target replicas first, and then the replicas to be removed.
 The partition's metadata also says which replicas are being added and which are being removed.
 
-When a reassignment ends, the controller removes its replication throttle, so no tool has to wait for the end. The
-controller removes only lists of throttled replicas that are marked for automatic removal. A throttle that a user has
-set has no such mark, and stays. In Apache Kafka, only the reassignment tool removes throttles.
+`barnabas cluster reassign` marks its replication throttles for automatic removal (protocol/throttled_replicas.py). The
+controller removes a marked throttle when the reassignment ends, so no tool has to wait for the end. A user's own
+throttle has no mark, and stays. In Apache Kafka, only the reassignment tool removes throttles.
 
 Counterpart: the reassignment parts of ReplicationControlManager (KIP-455, KIP-860).
 """

@@ -3,10 +3,9 @@
 Each topic succeeds or fails on its own. The records of all successful topics form one atomic batch. Names are checked
 against metadata that includes uncommitted changes, so two concurrent requests cannot both create the same topic.
 
-Many frameworks ask for one replica by default. So if an application asks for fewer replicas than
-`barnabas.topic.min.replicas`, its topic gets that minimum. If too few brokers are available for the minimum, the topic
-gets fewer replicas, and the request still succeeds. An application that worked with a small cluster must not start to
-fail because the cluster has grown.
+Many frameworks ask for one replica by default. So the replication factor that an application asks for is raised to
+`barnabas.topic.min.replicas`, or to the number of available brokers if that is lower. The minimum never makes a request
+fail. `barnabas cluster grow` raises the minimum, and that must not break applications that worked before.
 
 Counterpart: ReplicationControlManager and the topic handlers of ControllerApis (KIP-4, KIP-195, KIP-464, KIP-516,
 KIP-525).

@@ -5,9 +5,9 @@ A `Deferred` runs its callbacks at once, inside the call that sets the result. T
 of fetches. `AnyFuture` is either kind of future. `then` chains asyncio futures where an extra iteration does not
 matter.
 
-Callbacks may read and change any state, and must not see a change that is half done. So never set a result in the
-middle of a state change, but only directly from an event loop callback. There is one exception: an encoded response may
-be set as a result at any time, because its callback only writes it to the connection.
+A `Deferred`'s callbacks may read and change any state, so they must not run while a state change is half done.
+Therefore, set a result only directly from an event loop callback, never during a state change. There is one exception:
+a result that is an encoded response may be set at any time. Its callback only writes the response to the connection.
 
 A request is *parked* when it has taken effect, and its response waits for a future
 (`broker/network/server/outcome.py`). Kafka keeps such requests in its purgatory, and the classes for them keep Kafka's

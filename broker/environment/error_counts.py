@@ -1,9 +1,12 @@
 """Counts the error codes in a response, at any depth.
 
 As in Apache Kafka, the code NONE (success) is counted too, once per topic, partition or group in the response. This
-module generates a counting function for each response class. That function is skipped if the C encoder is used and all
-codes in the response are NONE. In that case, the encoder counts the codes itself. Counterpart:
-AbstractResponse.errorCounts.
+module generates a counting function for each response class.
+
+The C encoder counts the NONE codes itself while it encodes a response. After that encoder has run, the counting
+function is called only if the response has some other code.
+
+Counterpart: AbstractResponse.errorCounts.
 """
 
 from __future__ import annotations

@@ -43,9 +43,11 @@ class FileRange:
         """Sends the bytes of `head`, and then uses sendfile to send `size` bytes of this range, starting at `offset`.
         Returns the number of bytes sent.
 
-        The socket must be non-blocking. Sending stops at the first byte that is not in the page cache, or when the
-        socket is full. The result is also 0 if sendfile is unavailable or the peer has disconnected. A disconnect is
-        then reported by the next write.
+        The socket must be non-blocking. Sending stops early when the socket is full, or at the first byte that is not
+        in the page cache.
+
+        If sendfile is unavailable or the peer has disconnected, this method returns 0 and raises no error. The next
+        write on the socket reports the disconnect.
         """
         file = self.file.fileno()
         if send_cached is None or file < 0:

@@ -1,9 +1,9 @@
 """Keeps garbage collection (GC) pauses short, even with very many partitions.
 
-Python's full collection scans all old objects at once. With 10,000 partitions, that blocks the event loop for 180 ms.
-This module keeps the number of scanned objects small instead. After each collection of young objects, it runs a full
-collection in a separate loop iteration. If many objects survive, it freezes them (`gc.freeze`), so that later
-collections skip them. These full collections therefore stay small.
+A full collection scans all objects at once. With 10,000 partitions, that would block the event loop for 180 ms. But a
+collection skips objects that have been frozen (`gc.freeze`), so this module keeps most objects frozen. Whenever Python
+has collected the young objects, this module collects all unfrozen objects in a separate loop iteration. If many objects
+survive, they are frozen too.
 
 Reference counting still frees frozen objects, unless they are part of a reference cycle. To free such cycles, a
 collection that includes the frozen objects runs in short steps (`gc_marking.py`):
@@ -30,8 +30,8 @@ no garbage.
 """
 NEVER: Final = 2**30
 OLD: Final = 2_000
-"""If more than this many objects survive a garbage collection, they are frozen (`gc.freeze`), so that later collections
-skip them. Scanning this number of objects takes a millisecond or two.
+"""The most objects that may stay unfrozen after a garbage collection. If more objects survive, they are all frozen
+(`gc.freeze`), so that later collections skip them. Scanning this many objects takes a millisecond or two.
 """
 FULL_COLLECTION_S: Final = 600.0
 MANY: Final = 10_000

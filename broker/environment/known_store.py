@@ -25,8 +25,10 @@ class KnownStore(msgspec.Struct, frozen=True, omit_defaults=True):
     id: str = ""
     """The id of the store last seen at this URL; empty if the URL is new."""
     former_id: str = ""
-    """The id of the previous object store at this URL, which another store replaced at `replaced_ms`. The id is cleared
-    when the node stops reporting that replacement."""
+    """The id of an earlier object store at this URL, or empty if the store has not been replaced recently.
+
+    While this id is set, the node reports that the store has been replaced. `KnownStoreFile.observe` clears the id.
+    """
     replaced_ms: int = 0
     metadata_records: tuple[tuple[int, int, int], ...] = ()
     """The metadata records that this broker's latest backup points refer to, each as (offset, epoch, timestamp)."""

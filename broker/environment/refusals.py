@@ -34,16 +34,17 @@ BURST_MIN_S: Final = 20.0
 BURST_PAUSE_S: Final = 30.0
 OVERDUE_PAUSES: Final = 3
 WORKING_S: Final = 600.0
-"""How long a client counts as working after the node has seen it produce or fetch records.
+"""How long a client's denied metadata lookups count as harmless after the client has shown that it works.
 
-A denied metadata lookup is not reported as a problem if the client is working. The node sees that a client is working
-only when a lookup arrives on a connection that has also carried records. But the client may send its next lookups on
-other connections, five minutes apart. So this time must be long enough to include those lookups.
+A client shows this by sending such a lookup on a connection that also produces or fetches records. The client may
+repeat the lookup every five minutes, on connections that carry no records. This constant must therefore be longer than
+five minutes.
 """
 PERIOD_S: Final = 900.0
-"""The length of one period, in seconds. A refused request is remembered for several periods (`kept_periods`).
+"""The unit of time for expiring rows in the table of refused requests. `kept_periods` is counted in this unit.
 
-If `barnabas.lag.stuck.ms` is shorter, that setting is the length of a period instead."""
+If the setting `barnabas.lag.stuck.ms` is shorter, the setting is used instead, with a minimum of `BURST_PAUSE_S`.
+"""
 
 
 class _Rule(NamedTuple):
@@ -139,10 +140,11 @@ class RefusalTable:
     def _make_room(self, key: RefusalKey, now_s: float) -> bool:
         """Makes room in the table for a new row with `key`. Returns False if no room can be made.
 
-        If the table is full, this method evicts a low-priority (`is_optional`) row, or a row without recent refusals.
-        It never evicts a row of normal priority that has recent refusals. Otherwise a client that is refused for many
-        topics in turn would keep evicting its own rows. No row would then stay long enough to show that a refusal
-        recurs.
+        If the table is full, a low-priority (`is_optional`) row is evicted first. A normal row is evicted only if it
+        has no recent refusals, and only for another normal row.
+
+        This rule matters when a client keeps retrying more topics than the table can hold. If every refusal evicted a
+        row, no row would stay long enough to show that its refusal recurs.
         """
         rows = self._rows[key.kind]
         rivals = [each for each in rows if each.principal == key.principal and each.group == key.group]

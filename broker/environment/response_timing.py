@@ -49,8 +49,8 @@ class ResponseSendTimer:
     ) -> None:
         """Starts timing a response. `place` is the response's sequence number among all responses of the connection.
 
-        If `place` is None, the response is assumed to come after all responses that are queued now. If none is queued,
-        its queue time is recorded as zero.
+        If `place` is None, the timed response is assumed to be next after the connection's queued responses. If that
+        queue is empty, the timer records a queue time of zero.
         """
         self._sender = sender
         self._stats = stats

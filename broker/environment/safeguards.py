@@ -54,8 +54,8 @@ class Safeguards:
         """Sets the complete list of active safeguards for one `reason`, and ends any others with that reason. `details`
         maps each affected subject, such as a partition, to a description.
 
-        `blockages` has extra data for subjects whose readers or writers are blocked by lost offsets. These subjects are
-        listed first.
+        Lost offsets can block a partition's readers or writers. `blockages` describes the lost offsets of each such
+        partition. The method `listed` puts these partitions before the other subjects.
         """
         for subject in [each for each in self._active[reason] if each not in details]:
             self.update(reason, subject, None)

@@ -41,11 +41,10 @@ class SteadyClock:
         return self._latest_ms - self._trusted_ms
 
     def doubt(self) -> None:
-        """Makes this clock accept the next jump of the system's wall clock sooner. The jump is ignored only for the
-        minimum time.
+        """Makes this clock accept the next jump of the system's time after only `shortest_wait_s`.
 
-        Call this method after finding that another clock is ahead of this one. This machine's clock is then probably
-        wrong, and its next jump is probably the correction.
+        Call this method after finding that another clock is ahead of this clock. The system's time is then probably
+        wrong, and its next jump is probably a correction.
         """
         self._is_doubted = True
 

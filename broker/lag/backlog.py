@@ -9,8 +9,8 @@ time. It stays stalled until one of these things happens:
 
 - Its committed offset moves.
 - No unread record is left.
-- The member that reads it turns out to be catching up in its other partitions (member_backlog.py). That member is not
-  reported as too slow either.
+- The member that reads it turns out to be busy catching up in other partitions (member_backlog.py). Such a member is
+  making progress, so it counts as neither stuck nor too slow.
 """
 
 from __future__ import annotations
@@ -55,12 +55,12 @@ class BacklogTracker:
         self._is_limit_raised = False
 
     def note_subscriptions(self, has_own_members: bool, thresholds: Thresholds, now_s: float) -> None:
-        """Records whether the topic is subscribed to by some of the group's members, but not by all
-        (`has_own_members`).
+        """Records whether only a part of the group subscribes to the topic.
 
-        That can also be true just briefly, during a rolling deployment. For example, the new version of an application
-        drops the topic, so only the remaining old members subscribe to it. So a changed value is stored only after it
-        has lasted for `STEADY_AFTER_LIMITS` times the lag limit.
+        `has_own_members` is True if some members subscribe to the topic and others do not, as when two services share a
+        group. A rolling deployment can briefly look the same: the new version of an application drops the topic, while
+        the old members still subscribe to it. So a changed value is stored only after it has lasted for
+        `STEADY_AFTER_LIMITS` times the lag limit.
         """
         is_change = has_own_members != self.state.has_own_members
         self._subscriptions_changed_s = min(self._subscriptions_changed_s, now_s) if is_change else math.inf
@@ -74,8 +74,8 @@ class BacklogTracker:
         """Checks the group's progress in one topic, after the offsets have been sampled. Returns the worst problem
         found, such as a stalled partition, or None.
 
-        `thresholds` must have the cluster-wide lag limit. A group can have a lag limit of its own, but that limit is
-        passed in `policy`.
+        `policy` has the lag limit that applies to this group. `thresholds` must always have the cluster-wide lag limit,
+        even if the group has its own.
         """
         is_steady = self.state.is_steady or self._count_activity(positions.values(), thresholds, now_s)
         self._is_limit_raised |= policy.limit_s > self._limit_s
@@ -98,8 +98,8 @@ class BacklogTracker:
     def _count_activity(self, positions: Collection[Position], thresholds: Thresholds, now_s: float) -> bool:
         """Returns whether the group has consumed for long enough to count as a continuously running consumer.
 
-        This method keeps a total of the time during which the group has consumed. If the group is consuming now, the
-        total grows by the time since the group was last seen consuming. There are two exceptions:
+        This method keeps a running total of the group's consuming time. Whenever it sees the group consuming, it adds
+        the interval since the previous such observation. There are two exceptions:
 
         - After a pause longer than the lag limit, the total is reset to 0.
         - Time spent catching up on old records is not added, because a batch job does that too.

@@ -1,10 +1,10 @@
 """Counts how many records were deleted from one partition before a monitored group had read them. Does no I/O.
 
 A committed offset below the log start offset does not prove a loss. A consumer may have fetched the records and not
-committed them yet. So deleted offsets count as lost in only two cases: the group then fails to commit for too long, or
-its next commit skips them. Compaction is not counted, because it does not move the log start offset.
+committed them yet. So deleted offsets count as lost only if the group then fails to commit for too long, or if its next
+commit skips them. Compaction is not counted, because it does not move the log start offset.
 
-Even then, the loss is marked as uncertain in two cases:
+A loss is reported as either certain or uncertain. It is uncertain in these cases:
 
 - A member may have fetched the records before they were deleted.
 - The group has no members, so it is unknown whether a consumer ran between two commits. The records are counted as if
@@ -24,12 +24,11 @@ Transaction markers have offsets too, but consumers never receive them, so delet
 many deleted offsets are assumed to be markers, unless a real record is known to be among them.
 """
 JUMP_STEPS: Final = 2
-"""The factor that decides whether a commit has skipped deleted records.
+"""A factor for guessing whether a consumer has skipped deleted records.
 
-When a commit moves past deleted offsets, the consumer has either processed the records before their deletion, or
-skipped them. To tell which, the number of deleted offsets is compared with how much the consumer usually processes
-between commits. For example, its previous commit advanced by 100 offsets. With a factor of 2, the consumer is assumed
-to have skipped the deleted offsets if there are more than 200.
+Suppose that records are deleted, and the group then commits an offset beyond them. The consumer has either processed
+the records before their deletion, or skipped them. The guess is based on the consumer's pace. For example, its previous
+commit advanced by 100 offsets. With a factor of 2, a deletion of more than 200 offsets then counts as skipped.
 """
 
 
@@ -50,8 +49,9 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
     has_record: bool = False
     """Whether a real record, not just transaction markers, is known to be among the deleted offsets in `pending`."""
     has_record_without_members: bool = False
-    """Whether a record was deleted while the group had no members, and before the group had committed it. Transaction
-    markers do not count as records.
+    """Whether `pending` includes a real record that was deleted while the group had no members.
+
+    A transaction marker is not a real record.
     """
     is_confirmed: bool = False
     """Whether the previous sample also found deleted offsets that the group had not committed. A loss is reported only
@@ -87,7 +87,8 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
         """Records a new log start offset. Offsets from `first_unread` up to `start` were deleted before the group
         committed them, and are added to `pending`.
 
-        `is_readable` says whether a record is known to be at `first_unread`.
+        `is_readable` is True if the offset `first_unread` is known to have held a record that a consumer would receive,
+        rather than, for example, a transaction marker.
         """
         self.is_confirmed = self.pending > 0
         if (count := start - max(first_unread, self.pending_to)) > 0:

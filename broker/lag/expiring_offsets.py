@@ -34,9 +34,9 @@ class ExpiringOffsets:
     def note_stalls(self, stalled: Collection[Key], list_positions: Callable[[], Mapping[Key, Position]]) -> None:
         """Records when the committed offset of each stalled partition will expire.
 
-        Each call discards the expiry times that earlier calls have recorded. The exception is an offset that has
-        disappeared in the meantime. `take_expired` needs that offset's expiry time, to tell whether the offset expired
-        or was deleted.
+        The new expiry times replace those from earlier calls. But if a committed offset has disappeared in the
+        meantime, its expiry time is kept. `take_expired` needs that time to tell whether the offset expired or was
+        deleted.
         """
         self._due_ms = {key: due_ms for key, due_ms in self._due_ms.items() if self._is_gone(key)}
         positions = list_positions() if stalled or self._due_ms else {}

@@ -123,9 +123,10 @@ def find_expected(
 ) -> Iterator[tuple[TopicKey, dict[int, int]]]:
     """Yields the partitions in which a group is expected to commit, as (topic, {partition: NO_COMMIT}).
 
-    These are all partitions of the subscribed topics, and those in `earlier`, where a previous sample expected commits.
-    `earlier` is needed because a group has no subscriptions after its members have crashed, but is still expected to
-    read its topics.
+    These are all partitions of the subscribed topics, plus the partitions in `earlier`.
+
+    `earlier` has the partitions that were still waiting for their first commit at the previous lag sample. A group
+    whose members have crashed has no subscriptions, but is still expected to read these partitions.
     """
     topics = image.topics.by_name
     for name in sorted(_read_subscriptions(shard, group_id)):

@@ -27,8 +27,9 @@ class EndOffsetHistory:
         self._ends = array("q")
         self._times = array("d")
         self._known_from = 0
-        """The lowest offset for which the samples give a record's true age. Records below it already existed at the
-        oldest sample, so they may be older than measured."""
+        """The end offset at the oldest sample. Records below this offset already existed then, so they may have waited
+        much longer than measured.
+        """
         self.start = 0
         """The log start offset."""
         self.failures = 0
@@ -47,12 +48,13 @@ class EndOffsetHistory:
         return self._ends[-1] if self._ends and not self.failures else None
 
     def sample(self, end: int, high_watermark: int, lowest_commit: int, now_s: float) -> bool:
-        """Records the partition's current end offsets.
+        """Records the partition's current last stable offset (`end`) and high watermark.
 
-        `end` is the last stable offset. `lowest_commit` is the lowest offset that any group has committed in the
-        partition.
+        `lowest_commit` is the lowest offset that any group has committed in the partition.
 
-        Returns True if some group has unread records. The caller must then also update `start`, the log start offset.
+        Returns True if some group is behind: `lowest_commit` is below the last stable offset of the previous sample.
+        Without a valid previous sample, `end` is used instead. After a True result, the caller must set `self.start` to
+        the partition's current log start offset.
         """
         is_caught_up = len(self._ends) == 1 and high_watermark == end == self._ends[0] <= lowest_commit
         if is_caught_up and not self.failures and self.unstable is None:
@@ -78,8 +80,13 @@ class EndOffsetHistory:
     def add_high_watermark(self, offset: int, now_s: float) -> None:
         """Records the partition's current high watermark, `offset`, if it is above the last stable offset.
 
-        Read the high watermark before the last stable offset. Otherwise an append between the two reads would look like
-        an open transaction. Pass the last stable offset to `add` before calling this method.
+        The caller must follow this order:
+
+        1. Read the high watermark.
+        2. Read the last stable offset, and pass it to `add`.
+        3. Call this method.
+
+        If steps 1 and 2 were swapped, an append between them would look like an open transaction.
         """
         if offset <= self._ends[-1]:
             self.unstable = None

@@ -18,12 +18,15 @@ class LagSample(NamedTuple):
 def sum_positions(positions: Collection[Position], partitions: int, now_s: float) -> LagSample:
     """Returns a group's total lag, and the longest time that one of its unread records has waited.
 
-    `partitions` is the number of partitions in the group's topics. The total lag is only a lower bound in two cases:
+    `partitions` is the number of partitions in the group's topics.
 
+    The result marks the total lag as a lower bound if the true lag may be higher. That happens in these cases:
+
+    - A partition's end offset is unknown.
     - The group has no committed offset in a partition. That partition's lag counts only the records that arrived after
       the lag monitor first saw the group.
-    - The total is above 0, and some partitions are missing from `positions`. This happens, for example, if a group
-      without members has committed in only some partitions.
+    - The total is above 0, and some partitions are missing from `positions`. For example, a group without members may
+      have committed in only some partitions.
 
     The waiting time ignores topics that the members no longer read.
     """

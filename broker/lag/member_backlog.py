@@ -37,10 +37,12 @@ def track_commits(positions: Collection[Position]) -> bool:
 
     `positions` are the member's partitions. Call this after each sample, because it also updates their `above_commit`.
 
-    This check complements `note_progress`, which looks for a new low of the total lag. A new low alone can mislead.
-    While no record has waited as long as the lag limit, every sample resets the recorded low to the current total. A
-    slow member that commits rarely then reaches a new low with each commit, even though its total lag grows from one
-    commit to the next.
+    This check complements `note_progress`, which looks for a new low of the total lag. A new low alone can mislead,
+    because the recorded low is not always the true minimum. Until some record has waited as long as the lag limit,
+    every sample overwrites the recorded low with the current total.
+
+    For example, a slow member's total lag is 100 after a commit, and grows to 500. The recorded low is now 500. The
+    next commit reduces the total to 200. That is a new low, although the member has fallen further behind.
     """
     total = sum(each.above_commit + each.growth for each in positions)
     has_moved = any(each.last_move for each in positions)
@@ -91,9 +93,9 @@ def _begins_again(positions: Collection[Position], moved: list[Position], limit_
 
     This happens in two cases:
 
-    - No unread record has waited as long as the lag limit (`limit_s`).
-    - The member's offsets stood still for at least the lag limit, and the member has just committed records that had
-      waited that long. An outage or a bulk import can cause such a pause.
+    - The member is not late: all its unread records have waited less than the lag limit (`limit_s`).
+    - The member has just resumed after a pause: its committed offsets stood still for at least `limit_s`. The newly
+      committed records must also have waited at least `limit_s`. An outage or a bulk import can cause such a pause.
     """
     if all(each.longest_wait_s < limit_s for each in positions):
         return True

@@ -96,8 +96,9 @@ class LagMonitor:
         self._lowest: TopicOffsets = {}
         """For each partition, the lowest committed offset among all groups.
 
-        Most samples skip the unused groups, which have neither members nor recent commits. Such a sample only lowers
-        the offsets here, so that those of the skipped groups still count. A sample of all groups rebuilds the mapping.
+        Only a sample that reads all groups rebuilds this mapping. Most samples are partial: they skip the unused
+        groups, which have neither members nor recent commits. A skipped group may have the lowest offset, so a partial
+        sample never raises an offset here.
         """
 
     def close(self) -> None:
@@ -306,9 +307,10 @@ class LagMonitor:
                 yield group.id, sum_positions(positions, partitions, self._sampled_s), not group.is_unused, topics
 
     def report_backlogs(self) -> Iterator[Backlog]:
-        """Yields a `Backlog` for each group in which the last sample found records that have waited too long.
+        """Yields a `Backlog` for each group that has, or may have, records that have waited too long.
 
-        A group whose status is not known yet, for example because it has not been sampled, gets the kind UNDECIDED.
+        The results come from the last sample. If a group has too few samples to rule out a problem, its `Backlog` has
+        the kind UNDECIDED.
         """
         if self._thresholds().interval_s <= 0:
             return
@@ -411,8 +413,8 @@ class LagMonitor:
     ) -> TimeLag:
         """Returns a group's lag in one partition, measured in time.
 
-        `thresholds` has the cluster's lag limit. `own` is a copy of `thresholds` that has the group's lag limit
-        instead.
+        `own` has the group's lag limit, by which the lag is judged. `thresholds` has the cluster-wide lag limit. That
+        limit only decides how long after its last commit a group without members counts as active.
         """
         now_s = self._clock.monotonic()
         waited = position.measure_wait(now_s)

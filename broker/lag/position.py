@@ -92,17 +92,19 @@ class Position(msgspec.Struct, eq=False, gc=False):
     """The log start offset that the lag monitor read two samples ago. It is used to detect that a commit has skipped
     deleted records.
 
-    That check needs the log start offset from before the commit. The value from one sample ago may be too new. Each
-    sample reads the committed offset first and the log start offset later, and the group may commit between the two
-    reads.
+    That check needs a log start offset from before the commit. Each sample reads the committed offset first, and the
+    log start offset later. Suppose that the group commits between these reads in sample 2. Sample 3 is then the first
+    to see the commit, but sample 2 has read its log start offset after the commit. Only the value from sample 1 is
+    certain to be from before the commit.
     """
     sampled_end: int | None = None
     sampled_wait_s: float = 0.0
     idle_inputs: tuple[object, ...] | None = None
-    """The values that the last sample read, such as the committed offset and the end offset. If the next sample reads
-    the same values, it skips this position.
+    """The inputs of the last sample, such as the committed offset and the partition's end offset. None if this position
+    is not idle.
 
-    This is None unless the group had nothing left to read and there was nothing to report.
+    A position is idle if the group has nothing left to read and there is nothing to report. `sample` skips an idle
+    position until the inputs change.
     """
 
     # What the last sample has found, for `member_backlog.py`.
@@ -114,8 +116,8 @@ class Position(msgspec.Struct, eq=False, gc=False):
     longest_wait_s: float = 0.0
     """How long the oldest unread record had waited at the last sample.
 
-    A commit shortens that wait. So if the last sample found a new committed offset, the wait from the sample before is
-    used instead, if it was longer.
+    If the last sample found a new committed offset, this is the longer of two waits: the wait at the last sample, and
+    the wait at the sample before. For example, a commit cuts the wait from 300 s to 5 s. The value is then 300.
     """
 
     # What that module concludes.
@@ -130,18 +132,21 @@ class Position(msgspec.Struct, eq=False, gc=False):
     shrunk_s: float = -math.inf
     """When this partition's consumer last reduced its total lag, which is the sum over all its partitions.
 
-    A reduction counts only if the total has reached a new low. The total must also be smaller than it was at the
-    consumer's previous commit.
+    A reduction counts only if both hold:
+
+    - The total lag has reached a new low.
+    - The total lag is smaller than at the consumer's previous commit. A new low does not imply that, because the
+      recorded low is sometimes reset (see `track_commits` in member_backlog.py).
     """
     new_low_s: float = -math.inf
     is_member_catching_up: bool = False
     """Whether this partition's consumer is busy catching up in its other partitions.
 
-    The sign of catching up is that the consumer's total lag, summed over all its partitions, has reached a new low.
-    That low counts only if both hold:
+    The sign of catching up is that the consumer's total lag, summed over all its partitions, has reached a new low. The
+    new low counts only if both hold:
 
-    - It was reached less than the lag limit ago.
-    - It was reached after this partition's committed offset last moved.
+    - The low is recent: the time since then is shorter than the group's lag limit (`limit_s`).
+    - The low was reached after this partition's committed offset last moved.
     """
 
     @property

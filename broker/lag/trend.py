@@ -16,8 +16,10 @@ from protocol.extensions.group_lag import Progress
 OVERDUE_FACTOR: Final = 1.5
 """The factor that decides how long to wait for a group's lag to reach a new peak or a new low. With a factor of 1.5:
 
-- If the lag usually reaches a new peak every 60 s, it counts as no longer growing after 90 s without one.
-- If the oldest unread record has waited 200 s, the lag counts as no longer shrinking after 300 s without a new low.
+- Suppose that the lag usually reaches a new peak every 60 s. After 90 s without a new peak, the lag counts as no longer
+  growing.
+- Suppose that the oldest unread record has waited 200 s. A group that is catching up should then reach a new low within
+  200 s. After 300 s without a new low, the lag counts as no longer shrinking.
 """
 
 
@@ -29,8 +31,9 @@ class LagTrend(msgspec.Struct, eq=False, gc=False):
     low_s: float
     longest_interval_s: float = 0.0
     repeated_interval_s: float = 0.0
-    """The second longest time between two consecutive peaks of the lag. It serves as the usual interval between peaks,
-    because the longest time may be an outlier.
+    """An estimate of the usual time between two peaks of the lag.
+
+    The estimate is the second longest interval seen so far, because the longest may be an outlier.
     """
 
     @classmethod

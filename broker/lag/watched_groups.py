@@ -37,8 +37,9 @@ class WatchedGroupStore:
         self._saved: WatchedShards = {}
         self._has_failed = False
         self._copies: dict[int, tuple[int, WatchedShards]] = {}
-        """The lag monitor's group state that each other broker has acknowledged, so that the same state is not sent
-        again. Maps a broker id to (that broker's epoch, the acknowledged state).
+        """Remembers which group state this broker has already sent to the other brokers, to avoid sending it again.
+
+        Maps a broker id to (that broker's epoch, the state that it has acknowledged).
         """
         self.is_loaded = False
 
@@ -59,9 +60,11 @@ class WatchedGroupStore:
     def receive(self, shards: WatchedShards, own: Collection[int]) -> None:
         """Stores the lag monitor's group state that another broker has sent, by `__consumer_offsets` partition (shard).
 
-        `own` lists the shards that this broker coordinates. In those shards the local state wins, and only missing
-        groups are added. Another coordinator may have recorded those groups while this broker was down. In all other
-        shards, the received state replaces the local state.
+        The received state of a shard normally replaces the local state.
+
+        The exception is the shards in `own`, which this broker coordinates. There, groups with local state keep that
+        state. Received groups without local state are added, because another coordinator may have recorded them while
+        this broker was down.
         """
         for shard, groups in shards.items():
             self._replace(shard, groups | self._shards.get(shard, {}) if shard in own else groups)

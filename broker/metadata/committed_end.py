@@ -1,16 +1,18 @@
 """The file in which a node stores how much of its metadata log is known to be committed.
 
-The file has a lower bound of the committed offset. Every record below the bound is committed, and synced on this disk.
-The bound has two uses:
+The file stores an offset, called the *bound*. Every record below the bound is committed, and synced on this disk. Later
+records may be committed too. The bound has two uses:
 
 - If a record below the bound is damaged, an interrupted write cannot be the cause (`log_damage.py`).
 - If the quorum leader lacks a record below the bound, the leader's log has diverged from this node's
   (`raft/committed_records.py`).
 
-The file is overwritten in place, and synced when the log is closed. In a cluster, it is also synced in the background
-after each metadata change. That way, a snapshot of the disk includes the new bound. A power failure is harmless. It
-leaves either an older bound, which is still true, or a wrong checksum, which counts as no bound. The file is in the
-log's folder, so it is removed together with the log.
+The file is in the log's folder, so it is removed together with the log. It is overwritten in place, and synced when the
+log is closed. In a cluster, it is also synced in the background after each metadata change, because a disk snapshot may
+lack unsynced writes.
+
+A power failure is harmless. It leaves either an older bound, which is still true, or a wrong checksum, which counts as
+no bound.
 
 Apache Kafka and releases before 0.4.0 can truncate the log without updating the file, which would make the bound wrong.
 To detect that, the file also stores the epoch of the record just before the bound. If the log was truncated, the record

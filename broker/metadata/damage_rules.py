@@ -9,8 +9,10 @@ the decision.
   used to end, and fetches all of it again.
 - Any other damage on the only voter: the node does not start.
 
-Two kinds of damage never count as an interrupted write. One is damage below the stored bound of the committed offset
-(`committed_end.py`). The other is a sector that the disk fails to read.
+Two kinds of damage never count as an interrupted write:
+
+- Damage to a record that is known to be committed and synced. `committed_end.py` stores how far such records reach.
+- A sector that the disk fails to read.
 """
 
 from __future__ import annotations
@@ -142,9 +144,10 @@ def _is_recoverable(facts: DamageFacts) -> bool:
 
 
 def _may_be_unsynced(facts: DamageFacts, later: LaterBatches) -> bool:
-    """Whether all intact batches after the damage may have been unsynced when the node stopped.
+    """Whether it is plausible that none of the intact batches after the damage had been synced when the node stopped.
 
-    If they were, the damaged data before them may have been unsynced too, and a power failure can explain the damage.
+    A power failure can damage only unsynced data, and syncing a batch also syncs all data before it. So a single synced
+    batch after the damage rules out a power failure as the cause.
     """
     if _has_other_voters(facts):
         return later.span_ms <= UNSYNCED_MS_MAX

@@ -2,9 +2,12 @@
 image.
 
 Replay never changes the image. An image has parts, such as topics and features. If no record changes a part, that
-part's delta stays None, and `apply` reuses the part in the next image. A snapshot is replayed like a log;
-`finish_snapshot` then removes everything that it did not name. A record that cannot be replayed raises ValueError,
-which is fatal: this node no longer understands the log.
+part's delta stays None, and `apply` reuses the part in the next image.
+
+A snapshot is replayed like a log. Afterwards, `finish_snapshot` removes everything that the old image has but the
+snapshot lacks.
+
+A record that cannot be replayed raises ValueError, which is fatal: this node no longer understands the log.
 
 Markers of metadata transactions do not come here; the loader takes them out.
 

@@ -15,11 +15,12 @@ from storage.damage.batch_chain import BatchChain
 from storage.files import Files, ReadableFiles
 
 EPOCH_GAP: Final = 10_000
-"""How much `barnabas keep-history` raises the epochs in the metadata that it keeps. It raises both the partitions'
-leader epochs and the Raft epoch.
+"""How much `barnabas keep-history` adds to the Raft epoch and the partitions' leader epochs in the chosen metadata.
 
-At its next start, each node checks that the new leader epochs are above the epochs in its partition logs. The gap must
-stay well below `LEAP_MAX`, because `fsck` treats a larger jump between epochs as damage.
+The new leader epochs must be above all epochs in the partitions' logs. Each node checks this at its next start.
+
+The value must stay well below `LEAP_MAX` in `fsck/checks/epochs.py`. `fsck` reports damage if the leader epoch rises by
+more than `LEAP_MAX` from one batch to the next.
 """
 
 
@@ -31,11 +32,11 @@ class HistoryChoice(msgspec.Struct, frozen=True):
     """
 
     choices_min: int
-    """The minimum number of `barnabas keep-history` runs that must be recorded in the cluster's metadata.
+    """The minimum number of `barnabas keep-history` choices that the cluster's metadata must have gone through.
 
-    The operator runs that command on each node, to choose one node's metadata. On the chosen node, the command records
-    its run in the metadata (`protocol/extensions/histories.py`). If this node later receives metadata with too few
-    runs, the command has not run on the chosen node. This node then refuses to start.
+    The operator must run the command on every node. Only the run on the chosen node raises the metadata's count of
+    choices (`protocol/extensions/histories.py`). A count below this minimum shows that the operator has skipped the
+    chosen node. The node that reads this file then refuses to start.
     """
     raft_epoch_min: int
     """This node votes only for a candidate whose log has reached at least this Raft epoch."""
@@ -75,10 +76,11 @@ def remove_choice(files: Files, log_dir: str) -> None:
 
 
 def find_kept_batch(files: ReadableFiles, log_dir: str, offset: int) -> tuple[int, int] | None:
-    """Looks up `offset` in the copy of the metadata log that `barnabas keep-history` has saved. Returns the (epoch,
-    timestamp) of the batch there, or None if there is none.
+    """Returns the (epoch, timestamp) of the batch at `offset` in a saved copy of the metadata log, or None if there is
+    no such batch. `barnabas keep-history` saves the copy when the operator chooses to keep that log.
 
-    The result is used to prove that the cluster's backup was made from the metadata that the operator kept.
+    Each backup point names a metadata batch by its offset, epoch and timestamp. A broker may find a backup point from
+    before the operator's choice. A matching batch in the copy proves that the point was made from the chosen metadata.
     """
     path = f"{log_dir}/{KEPT_METADATA}"
     if files.exists(path):

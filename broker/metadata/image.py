@@ -68,8 +68,10 @@ class MetadataProvenance(msgspec.Struct, frozen=True):
 
 
 class FeaturesImage(msgspec.Struct, frozen=True):
-    """The cluster's finalized feature levels. `finalized` holds the levels above 0, with two exceptions:
-    metadata.version has its own field, and Raft keeps kraft.version.
+    """The cluster's finalized feature levels.
+
+    `finalized` maps feature names to levels, and omits features at level 0. It also omits metadata.version, which has
+    its own field, and kraft.version, which the Raft layer stores.
     """
 
     metadata_version_level: int | None = None

@@ -8,7 +8,8 @@ one published image may include many new batches, but never half a batch or half
 Nothing is published until all records that the log had at startup have been replayed. The first delta that a publisher
 receives is relative to an empty image.
 
-    Begin ... End     one publish             Begin ... Abort     the records in between are dropped
+A metadata transaction starts with a BeginTransactionRecord. At an EndTransactionRecord, all its changes are published
+together. At an AbortTransactionRecord, its changes are dropped.
 
 A failure here is fatal, because this node's state would differ from the log. Counterpart: MetadataLoader,
 MetadataBatchLoader (KIP-868).

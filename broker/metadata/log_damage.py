@@ -64,8 +64,12 @@ def set_damage_aside(
     If the log has lost records, returns the end offset and epoch that the log had before the loss. The loss may have
     been found at an earlier start. Returns None if no records are lost.
 
-    `has_other_voters` says whether the configuration names other voters. `names_other_controllers` says whether the
-    configuration lists several bootstrap servers for the quorum.
+    Two flags tell whether other controllers may have the damaged records:
+
+    - `has_other_voters`: the configuration proves that other voters exist. Either it lists several voters, or this node
+      is not a controller.
+    - `names_other_controllers`: the configuration lists several bootstrap servers for the quorum. This is only a hint
+      that other voters exist.
     """
     if files.is_dir(f"{log_dir}/{METADATA_TOPIC_PARTITION}"):
         _MetadataFiles(files, log_dir).repair(VoterFacts(node_id, has_other_voters, names_other_controllers))

@@ -30,8 +30,11 @@ from protocol.internal_topics import INTERNAL_TOPICS
 logger = logging.getLogger(__name__)
 
 RECENT_MS: Final = 86_400_000
-"""How long a partition's data loss counts as recent. During this time, the node reports what it has corrected as a
-result, such as committed offsets that were moved back. Also, clients may still hold positions from before the loss."""
+"""How long a partition's data loss counts as recent.
+
+A consumer may still commit a position from before the loss, so group coordinators check offset commits for this long.
+The node also keeps reporting its corrections, such as rewound offsets, for this long after the last correction.
+"""
 LOG_DELAY_S: Final = 3.0
 """After a data loss, the node collects its corrections for this long, and then logs them in one line.
 

@@ -1,7 +1,8 @@
 """The Publisher interface, by which components receive new metadata.
 
-The loader calls the publishers in the order in which node.py installs them:
+The loader calls the publishers in the order in which node.py installs them. The main publishers are:
 
+    replacement     stops a broker if another machine has registered with the same broker id
     unsupported     stops a node that cannot serve the metadata
     cache           comes before all publishers that read it
     authorizer      loads the ACLs before any request is served with this metadata

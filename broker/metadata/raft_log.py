@@ -443,9 +443,11 @@ def _complete_old_indexes(log: Log) -> None:
 def recovery_point(files: ReadableFiles, directory: str, snapshots: Sequence[OffsetAndEpoch]) -> int:
     """Returns an offset below which the metadata log is known to be synced to disk.
 
-    Records are synced before a snapshot of them is written, so this is usually the end offset of the newest snapshot.
-    But the snapshot may have been fetched from the leader, and then says nothing about this log. So the snapshot is
-    trusted only if a non-empty segment starts at or after its end offset. Otherwise the result is 0.
+    This is usually the end offset of the newest snapshot, because a node syncs records before it writes a snapshot of
+    them. But a snapshot may also be fetched from the leader, and a crash may then leave the old, unsynced log in place.
+
+    A non-empty segment that starts at or after the snapshot's end offset shows that the log continues from the
+    snapshot. Without such a segment, the result is 0.
     """
     newest = max((snapshot.offset for snapshot in snapshots), default=0)
     if newest == 0:

@@ -84,9 +84,10 @@ def bind(host: str | None, port: int) -> socket.socket:
 def start_listening(sockets: Iterable[socket.socket], backlog: int) -> None:
     """Starts listening on the sockets from `bind_all`.
 
-    Binding does not reserve a port: until a socket listens, another program can bind the same port and listen first.
-    This function then raises the same OSError as `bind_all` does for a port in use. If listening were left to uvloop,
-    it would close the sockets without reporting the error.
+    Between `bind_all` and this call, another program can bind the same port and start listening first. In that case
+    this function raises the same OSError as `bind_all` does for a port in use.
+
+    uvloop could start the listening too, but it would close the sockets without reporting that error.
     """
     for each in sockets:
         try:
@@ -193,16 +194,16 @@ def has_peer_closed(descriptor: int) -> bool:
 
 
 def connections_max(descriptors: int) -> int:
-    """Returns the maximum number of file descriptors for connections, if the process may open `descriptors` in total.
-    The rest are reserved for files."""
+    """Returns how many file descriptors may be used for connections. `descriptors` is the process's total limit, and
+    part of that total is reserved for files.
+    """
     return descriptors - min(DESCRIPTORS_FOR_FILES, descriptors // 2)
 
 
 def segment_files_max(descriptors: int) -> int:
-    """Returns the maximum number of file descriptors for open log segments, if the process may open `descriptors` in
-    total.
+    """Returns how many file descriptors may be used for open log segments. `descriptors` is the process's total limit.
 
-    The rest is for connections, short-lived files and per-process files.
+    The result is normally less than half of the total, because connections and other files need descriptors too.
     """
     return max(descriptors // 2 - DESCRIPTORS_FOR_THE_REST, 16)
 

@@ -5,15 +5,15 @@ The *owner* is the Kafka connection above this layer: a server's `Connection` or
 notified as soon as the socket connects, so that all connection limits apply during the handshake too. Anything that it
 writes before the handshake is complete is buffered.
 
-After the handshake, incoming data is decrypted directly into the owner's buffer, as many TLS records as are available.
-All connections share one buffer for the ciphertext, so idle and half-open connections use little memory.
+After the handshake, the layer decrypts all available TLS records directly into the owner's buffer. All connections
+share one buffer for the ciphertext, so idle and half-open connections use little memory.
 
 The layer holds little input itself. One read from the socket is at most the size of the owner's buffer plus one TLS
-record. If the owner pauses before it has taken everything, the layer tells the owner how many bytes are left. It reads
-no more until the owner has taken them.
+record. The owner may pause reading before it has taken all of that input. The layer then holds the rest, and reports
+its size to the owner. The socket is not read again until the owner has taken the rest.
 
-The owner learns that the peer has closed in the same way as without TLS: after all earlier bytes, and only while it is
-reading.
+When the peer closes the connection, the owner first receives all remaining input, and is then notified of the close. A
+paused owner is notified only after it resumes reading. A connection without TLS behaves the same way.
 
 A handshake costs a millisecond of CPU time, so a server queues them (`schedule`). Counterpart: SslTransportLayer.
 """
@@ -75,8 +75,10 @@ class TlsOwner(Protocol):
 
 
 Schedule = Callable[[Callable[[], None], bool], None]
-"""A function that runs a TLS handshake step, now or later. Its arguments are the step, and whether this side has
-already sent its first message of that handshake."""
+"""A function `schedule(step, has_begun)` that runs one step of a TLS handshake, now or later.
+
+`has_begun` is True if this node has already sent a message in the handshake. A server gives such steps priority.
+"""
 
 
 def _at_once(step: Callable[[], None], has_begun: bool) -> None:
@@ -130,10 +132,10 @@ class TlsTransport(asyncio.BufferedProtocol):
             self._create_session(server_name)
         self._raw: asyncio.Transport | None = None
         self._lost_socket: object = None
-        """The socket of a connection that has just been lost, or None at other times.
+        """The socket, while this TLS layer calls `connection_lost` on the Kafka connection above it. Otherwise None.
 
-        This TLS layer keeps the socket while it calls `connection_lost` on the Kafka connection above it. That method
-        can then still use the open socket, as it can without TLS.
+        Without TLS, `connection_lost` can still get the socket from `get_extra_info`. This field makes the same
+        possible with TLS.
         """
         self._is_secured = False
         self._is_paused = False

@@ -78,8 +78,8 @@ class ClientRedirect:
         """Whether the connection is from another node or from a command such as `doctor`.
 
         When this broker is cut off from the cluster, it closes its clients' connections to make them try other brokers.
-        Nodes and commands need this particular broker, so their connections normally stay open. Such a connection is
-        closed only if the broker is delaying a response on it. An example is a Fetch that waits for new records.
+        Nodes and commands need this particular broker, so their connections normally stay open. The exception is a
+        network connection with a waiting request, such as a Fetch that waits for new records.
         """
         is_inter_broker = connection.listener_name in ("", self._services.config.inter_broker_listener_name)
         return is_inter_broker and connection.client_software_name == SOFTWARE_NAME

@@ -5,9 +5,9 @@ A cluster can end up with two histories, for example if some nodes are restored 
 writes. Replicas then have different records with the same offsets and leader epochs, which replication cannot
 reconcile. With `barnabas keep-history`, the operator chooses which history to keep.
 
-The kept metadata names one replica of each partition as the source (`fsck/history/kept_image.py`). Every other
-replica's log is marked as stray, and copied again from that source. The broker registers only after it has marked all
-of these logs. If the start is interrupted before that, the next start marks the remaining logs.
+For each partition, the command keeps the log of one replica (`fsck/history/kept_image.py`). Every other replica marks
+its own log as stray, and then copies the kept log. A broker registers only after it has marked all its discarded logs.
+If the start is interrupted, the next start marks the remaining logs.
 """
 
 from __future__ import annotations
@@ -89,8 +89,8 @@ def select_discarded(
     Raises StartupError in two cases:
 
     - `image` is not the metadata that the operator kept.
-    - The command has not raised a partition's leader epoch far enough: the epoch in `image` must be above all epochs in
-      the partition's log.
+    - A partition's leader epoch in `image` is not higher than all epochs in the partition's log. This means that
+      `keep-history` has not increased the epoch enough.
     """
     if count_choices(image.offset) < choice.choices_min:
         raise StartupError(f"`barnabas keep-history` has run on this node, but not on the chosen one. {_REPEAT}")
@@ -112,8 +112,11 @@ def select_discarded(
 
 
 def describe_missing_space(logs: Sequence[LogFolder], free_bytes: Mapping[str, int]) -> str | None:
-    """Returns an error message if a log directory has no room for a second copy of those `logs` that it holds.
-    Otherwise returns None."""
+    """Returns an error message if a log directory lacks the space to replicate the discarded `logs` again.
+
+    A discarded log stays on disk, so the directory needs about as much free space as the log's size. Returns None if
+    every directory has enough space.
+    """
     needed = Counter[str]()
     for log in logs:
         needed[log.log_dir] += log.size

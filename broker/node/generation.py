@@ -21,8 +21,10 @@ from storage.files import Files
 
 class NodeGeneration:
     def __init__(self, log: KafkaMetadataLog, stored: str, image: Callable[[], MetadataImage]) -> None:
-        """`stored` is the id of the backup restore that the node's data comes from, as `read_generation` found it on
-        the disk. It may be UNKNOWN."""
+        """`stored` is the result of `read_generation`: the generation that is saved on the node's disk, or UNKNOWN.
+
+        Each restore from a backup has an id. A node's generation is the id of the restore that produced its data.
+        """
         self._log = log
         self._known = stored
         self._image = image

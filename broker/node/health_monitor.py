@@ -53,8 +53,8 @@ class HealthMonitor:
         """The log directories whose disks are known to be failing. Maps each path to the last time at which a write or
         sync was slow in that directory.
 
-        A directory is added if its disk is slow while the controller considers this broker too impaired to replicate.
-        It is removed once its disk has not been slow for a while.
+        The controller can declare this broker so impaired that it must leave its ISRs. During that time, every
+        directory with a slow disk is added here. A directory is removed once its disk has not been slow for a while.
         """
         self._log_throttle = LogThrottle(LOG_INTERVAL_S)
         self._jobs = PeriodicJobs()
@@ -80,11 +80,12 @@ class HealthMonitor:
 
         That is so if both hold:
 
-        - This broker is cut off from the cluster.
-        - The controller has declared this broker impaired, because of a hung disk or a blocked port.
+        - This broker is cut off: it has not heard from the quorum leader for a long time.
+        - A heartbeat response from the controller has declared this broker impaired, because of a hung disk or a
+          blocked port.
 
-        Being cut off is not enough, because the rest of the cluster may be down. The declaration shows that a
-        controller is working, so the other brokers have newer metadata than this one.
+        The first condition alone could mean that the rest of the cluster is down. The second shows that a controller is
+        working, so the other brokers have newer metadata than this broker.
         """
         return self.redirect.applies_to(connection) and self.is_impaired
 
@@ -157,8 +158,11 @@ class HealthMonitor:
             self._probes.update(cluster, find_targets(cluster, voters, self._services.config))
 
     def _check_disks(self) -> bool:
-        """Logs hung disks, and suspends fetching for follower replicas on disks that have stalled. Returns whether any
-        disk is stalled, or is in `_failing_disks`.
+        """Reacts to slow disks. Returns whether any disk is stalled or is in `_failing_disks`.
+
+        A disk is stalled if it has made no progress on a write or sync for a while. Follower replicas on such a disk
+        stop fetching if they must sync every record (see `suspend_synced`). If a disk is stuck long enough to count as
+        hung (`DiskHealth.is_hung`), an error is logged.
         """
         disks = self._describe_disks()
         for disk in disks:
@@ -184,11 +188,11 @@ class HealthMonitor:
         self._failing_disks = {path: slow_s for path, slow_s in self._failing_disks.items() if slow_s > since_s}
 
     def _may_have_missed_metadata(self) -> bool:
-        """Whether this broker's metadata may be outdated. That is assumed if the broker has recently heard nothing from
-        the quorum leader, and nothing from its own followers.
+        """Whether this broker's metadata may be outdated, because both the quorum leader and this broker's followers
+        have been silent for a while.
 
-        The required silence is about the shortest time after which another broker can take over the partitions.
-        `_is_cut_off` is a similar check that normally waits longer.
+        The silence must last roughly as long as the fastest possible failover of this broker's partitions.
+        `_is_cut_off` is a similar check that normally requires a longer silence.
         """
         is_silent = self._raft.leader_silence_s >= self._services.config.broker_session_timeout_ms / 1000 / 2
         return is_silent and self._has_lost_followers()

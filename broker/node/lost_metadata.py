@@ -5,8 +5,8 @@ created on them, it would know none of the topics, and mark them all as stray. A
 refuses to format the directories or to start, and prints instructions.
 
 A broker-only node may still start, because its controllers may know the topics. That is the case in the last step of a
-ZooKeeper migration. A broker from a ZooKeeper cluster first receives the metadata. It then checks at once that the
-controllers do know its topics.
+ZooKeeper migration. A node with directories from a ZooKeeper-mode broker is checked later in its startup, as soon as it
+has the controllers' metadata. If that metadata has none of the node's topics, the startup fails.
 """
 
 from __future__ import annotations
@@ -40,11 +40,11 @@ _NAMED_MAX = 3
 def problem_with_lost_metadata(
     config: NodeConfig, directories: Iterable[str], files: Files, *, begins_quorum: bool = False
 ) -> str | None:
-    """Returns an error message if a controller must not start because its directories have topics but no metadata log.
-    Otherwise returns None.
+    """Checks whether a controller may start although its directories have topics but no metadata log. Returns an error
+    message if the start is refused, and otherwise None.
 
-    Normally such a controller may start, because the other controllers may still have the metadata. The start is
-    refused in three cases:
+    The start is normally allowed, because the other controllers may still have the metadata. It is refused in three
+    cases:
 
     - The cluster has only this node.
     - A directory comes from a ZooKeeper-mode broker.

@@ -5,9 +5,11 @@ A controller without metadata does not start an election until it has seen that 
 others, and follows a leader. So if only one controller has lost its disk, it rejoins the running cluster without a
 restore.
 
-A formatted single-node cluster is an exception. It may start empty even if there is a backup, but it is then not
-allowed to write to that backup. The exception does not apply if the backup lists several brokers. Some of those brokers
-may still be running, and would stop if they received this node's empty metadata.
+A single node that is both broker and controller has a weaker rule. Once formatted, it may start empty in spite of a
+backup, but it is then not allowed to write to that backup.
+
+Even a single node must wait if the backup lists several brokers. Some of those brokers may still be running, and would
+stop if they received this node's empty metadata.
 """
 
 from __future__ import annotations

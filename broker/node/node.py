@@ -383,10 +383,13 @@ class Node:
         self.broker.replica_publisher.foresee(self.quorum.loader.image)
 
     async def _register(self, incarnation: Uuid, *, is_clean: bool) -> None:
-        """Registers the broker with the controller, and reports which logs provably lost no records.
+        """Registers the broker with the controller, and deals with records that were lost since the previous run.
 
-        A log may have lost its last records. If this broker has the partition's only replica, no other broker can
-        supply them. The broker then accepts the loss, and the log continues without these records.
+        Records may be lost after a crash, or because a log's last segments are missing. In these cases, the
+        registration tells the controller which logs are provably still complete.
+
+        If the only replica of a partition lacks its last segments, no other broker can supply their records. The broker
+        then accepts the loss, and the log continues without these records.
         """
         broker = self.broker
         loader = self.quorum.loader
@@ -695,9 +698,9 @@ class Node:
             raise StorageError(failure.directory, f"{failure.message}. {advice}")
 
     def _take_disk_failure(self, error: BaseException | None) -> bool:
-        """Records a disk failure during shutdown as a node fault, so that the shutdown is not marked as clean.
+        """Returns whether `error`, which was raised during shutdown, is a disk failure.
 
-        Returns whether `error` was a disk failure.
+        If so, this also reports the error as a node fault, so that the shutdown is not marked as clean.
         """
         if isinstance(error, StorageError) and is_disk_failure(error):
             self._on_fault(error)

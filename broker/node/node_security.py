@@ -65,11 +65,11 @@ class _SecuredListener:
         self.outgoing: Outgoing | None = None
         self.is_between_brokers = False
         self.load_controller_state: Callable[[dict[str, str]], TlsState | None] | None = None
-        """A function that loads the TLS keys and certificates with which this node connects to controllers. It is None
-        unless this object describes the controller listener.
+        """A function that loads the TLS keys and certificates with which this node connects to controllers. It is set
+        only on the controller listener.
 
-        A node with the controller role already has these keys, because it listens on that listener. A broker-only node
-        has the listener's settings but does not listen on it, so it calls this function to load the keys.
+        A broker-only node calls this function. A controller does not need to, because it has already loaded the keys in
+        order to accept connections on this listener.
         """
         self.controller_state: TlsState | None = None
         """The TLS keys and certificates with which the node connects to controllers."""

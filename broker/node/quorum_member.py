@@ -6,7 +6,7 @@
 
 `broker_role.py` does the same for the broker.
 
-Counterpart: SharedServer, the inner half of ControllerServer.
+Counterparts: SharedServer, and the part of ControllerServer that creates the controller.
 """
 
 from __future__ import annotations

@@ -16,17 +16,17 @@ The file also has the broker epoch of the run that it describes. The controller 
 last registration has that same epoch. For example, the power fails during run 1, and run 2 is killed before it
 registers. Run 3 must then prove that run 1 lost nothing. A proof about run 2 would hide the power failure.
 
-A start can be killed at any point, so it updates the file at each of these steps:
+A starting broker can be killed at any point, so it writes the file up to three times:
 
-| step                                     | the file then proves                                                |
-|------------------------------------------|---------------------------------------------------------------------|
-| before removing the clean shutdown file  | that the previous shutdown was clean                                |
-| after a recovery                         | what this start has verified, except for logs that lost records     |
-| after the registration                   | that the page cache has all writes of the new epoch                 |
+| when                                       | what the broker writes                                        |
+|--------------------------------------------|---------------------------------------------------------------|
+| before it removes the clean shutdown file  | that the previous shutdown was clean, if it was               |
+| after log recovery                         | the previous run's facts, and the logs that have lost records |
+| after it has registered                    | its new broker epoch, and the current id of the page cache    |
 
-A start can also be killed after it has registered, but before it has written its new epoch. For that case, the first
-two steps store the process's incarnation id. If the next start finds the same id in the broker's registration, it takes
-the epoch from there.
+The broker may be killed after registering, but before the third write. The file then lacks the new epoch. For that
+case, the first two writes include the process's incarnation id. If the broker's registration has the same incarnation
+id, the next start takes the epoch from the registration.
 """
 
 from __future__ import annotations
@@ -230,10 +230,11 @@ class RunStateFile:
     def _pass_on(self, states: dict[LogDirectory, RunState], damaged: set[TopicPartition]) -> None:
         """Rewrites the run state files of the previous run, adding the logs that have lost records (`damaged`).
 
-        Each file stores an id that identifies the operating system's page cache. A reboot changes the id, so comparing
-        ids tells a starting broker whether unsynced writes may be lost. This method keeps the id from the previous run.
-        If it stored the current id and this start were killed, the next start would miss a reboot since the previous
-        run.
+        Each file keeps the previous run's page cache id. This id changes at a reboot, and so tells a starting broker
+        that unsynced writes may be lost.
+
+        Storing the current id would be unsafe. Suppose that the machine has just rebooted, and this start is killed.
+        The next start would find a matching id, and would wrongly conclude that no writes were lost.
         """
 
         def after_recovery(directory: LogDirectory) -> RunState:

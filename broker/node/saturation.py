@@ -19,8 +19,8 @@ burst, such as the start of many applications, affects only a few samples.
 """
 CPU_HIGH: Final = 0.85
 MEMORY_HIGH: Final = 0.7
-"""The fraction of the memory limit from which usage counts as high. The node's child processes and the page cache need
-the rest.
+"""Memory usage counts as high once it reaches this fraction of the memory limit. The node's child processes and the
+page cache need the rest.
 """
 NEW_PRODUCERS_HIGH_PER_S: Final = 2.0
 """The rate of new producer ids that counts as high.

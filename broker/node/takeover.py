@@ -8,9 +8,10 @@ conversion creates these files:
     __cluster_metadata-0/         with the snapshot of the old cluster's metadata
     migrated-metadata             the snapshot's name; marks the directory as converted
 
-The files are created in the order shown. First every directory gets its meta.properties.migrated. The metadata
-directory is converted last, which marks the whole conversion as complete. An interrupted conversion is repeated. Until
-the migration is final, the old Kafka broker can still start on the directories.
+The conversion first writes meta.properties.migrated in all directories. It then finishes one directory at a time, and
+creates the other files in the order shown. The metadata directory comes last, so its `migrated-metadata` marks the
+whole conversion as complete. An interrupted conversion is repeated. Until the migration is final, the old Kafka broker
+can still start on the directories.
 """
 
 from __future__ import annotations
@@ -114,11 +115,13 @@ def _lost_disk_advice(config: NodeConfig) -> str:
 def _directory_id(files: Files, config: NodeConfig, cluster_id: str, directory: str) -> Uuid | None:
     """Returns the id for a log directory that is migrated from a ZooKeeper cluster.
 
-    If an earlier start has already stored an id in the directory, that id is returned. Otherwise the result is the id
-    that the migrated metadata has for this directory.
+    The first case that applies decides:
 
-    Returns None for a directory that the old broker did not use. Such a directory must get a fresh id, so that the
-    controller expects no replicas in it.
+    1. An earlier start has stored an id in the directory. That id is returned.
+    2. The old broker used the directory. The result is the directory's id in the migrated metadata.
+
+    Otherwise the result is None, and the caller must generate a fresh id. The controller expects no replicas in a
+    directory with a fresh id.
     """
     beside = f"{directory}/{MIGRATED_META_PROPERTIES}"
     if files.exists(beside):
@@ -152,8 +155,10 @@ def _refuse_older(files: Files, directory: str, snapshot_id: OffsetAndEpoch) -> 
 
 
 def _refuse_another(files: Files, directory: str, snapshot_id: OffsetAndEpoch) -> None:
-    """Raises StartupError if this node has already started from a different migration snapshot of the same cluster.
-    Starting over from `snapshot_id` would lose the metadata that was committed since then.
+    """Raises StartupError if this node has already started from one migration snapshot, and is now given another
+    (`snapshot_id`).
+
+    Starting over from `snapshot_id` would lose all metadata that the cluster has committed since it left ZooKeeper.
     """
     name = _done_with(files, directory) or ""
     done = parse_file_name(name)

@@ -5,16 +5,16 @@ A child process does the work (`commands/cluster_file/for_node.py`), so the node
 libraries. Every broker applies the file, because any may be the first to start. A new cluster gets its users and ACLs
 before the schemas are checked, because the schema registry may need them.
 
-Whether a broker waits for the file before it reports ready depends on its data:
+A broker may delay reporting ready while the file is being applied:
 
-- In a new cluster, which has no user topics, the broker waits until the file is applied. It waits even if its
-  directories are already formatted. Otherwise a restart after a failed attempt could make the cluster ready although
-  the file was never applied.
-- An empty broker that joins a cluster with topics waits for one attempt to apply the file, even if that attempt fails.
-- A broker that has user topics never waits, so that a bad file cannot keep data offline.
+- If the cluster has no user topics, it counts as new, and the broker waits until the file is applied. This holds even
+  if an earlier, failed start has already formatted the directories. Otherwise a restart could make the cluster ready
+  without the file.
+- If the cluster has user topics but this broker has none, the broker waits for one attempt, even if that attempt fails.
+- If this broker has user topics, it never waits, so that a bad file cannot keep data offline.
 
-With `--processes`, only the first node applies the file. If the first node waits for the file, the ready lines of all
-nodes wait too. But only the first node's `/readyz` waits.
+With `--processes`, only the first node applies the file. While that node waits, no node's "ready" line is printed. The
+`/readyz` endpoints of the other nodes are not affected.
 
 Once the file has been applied, the broker makes no further changes to the cluster. It only reports whether the cluster
 still matches the file, and compares the two whenever the file is edited. While they differ, it also compares them after

@@ -53,10 +53,11 @@ class Difference(msgspec.Struct, frozen=True, gc=False):
     None while the records at `offset` still differ.
     """
     search_offsets: dict[int, int] = {}
-    """For each other broker's id, the offset at which the comparison with that broker resumes.
+    """How far this log has been compared with each other replica: the next offset to compare, by broker id.
 
-    When the replicas' records at `offset` match again, the rest of the log is compared, up to `search_end`. If that
-    comparison finds another differing record, it is interrupted, but these offsets are kept.
+    The comparison starts once the replicas' records at `offset` match again, and runs up to `search_end`. If another
+    differing record is found, the comparison pauses until that record matches too. These offsets are kept during the
+    pause, so that no part of the log is skipped.
     """
 
     @property
@@ -119,8 +120,9 @@ class History(msgspec.Struct):
     choices: Choices = ()
     """For each partition whose replicas have differed, the operator's latest choice of which records to keep.
 
-    The backup may need a choice much later, for example after it was disabled for a while or reset to an earlier point.
-    So a choice is stored as long as its topic exists.
+    The backup may hold the records of a rejected replica, and uses the choice to find that out. This can happen much
+    later, for example if the backup was disabled for a while or reset to an earlier state. So a choice is stored as
+    long as its topic exists.
     """
 
     def recent_repairs(self, now_ms: int) -> list[Repair]:

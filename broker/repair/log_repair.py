@@ -214,12 +214,12 @@ class LogRepair:
         """Rebuilds the log's leader epoch cache from its batches, leaving out epochs above the partition's current
         leader epoch.
 
-        No valid batch can have a higher epoch. If some batch has one, there are two cases:
+        A batch with a higher epoch is a sign of a fault. The number of such batches suggests which fault:
 
-        - If it is the only such batch, its epoch field is probably damaged.
-        - If there are several, the log may have diverged from the leader's, and leaving out their epochs would hide
-          that. So their records are first compared with an in-sync replica. Raises OtherRecordsError if the records
-          differ, and NoSourceError if no replica can be compared.
+        - A single batch probably has a damaged epoch field.
+        - Several batches may mean that this log has diverged from the leader's log. Leaving out their epochs would hide
+          the divergence, so their records are first compared with an in-sync replica. Raises OtherRecordsError if the
+          records differ, and NoSourceError if no replica is available for the comparison.
         """
         log = self._log
         epoch_max = self._replica.state.leader_epoch

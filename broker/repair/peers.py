@@ -66,19 +66,16 @@ class Peers:
     ) -> AsyncIterator[list[RecordBatch] | range]:
         """Fetches the offsets from `offset` to `end_offset` from other replicas, and yields lists of batches.
 
-        For each part of the range, the brokers in `ids` are asked in order. If a broker's log skips some offsets, what
-        happens depends on the log:
+        For each part of the range, the brokers in `ids` are asked in order. Without `allows_gaps`, every offset must be
+        fetched, or NoSourceError is raised. With `allows_gaps`, offsets may be missing in these cases:
 
-        - Without compaction, that broker may have lost the records, so the next broker is asked. The offsets are
-          skipped only if all brokers lack them.
-        - With compaction, gaps are normal, and batches from several replicas should not be mixed. So the first broker's
-          response is used with its gaps. The next broker is asked only where the first is damaged.
+        - The log is not compacted, and all brokers lack the offsets. A gap on one broker is not enough, because that
+          broker may have lost the records.
+        - The log is compacted, and the first broker lacks the offsets. Such gaps are normal, and batches from several
+          replicas should not be mixed. So the next broker is asked only where the first broker's log is damaged.
+        - The other replicas are damaged at these offsets too. The offsets are then yielded as a `range`.
 
-        If some offsets cannot be fetched because the other replicas are damaged too, those offsets are yielded as a
-        `range` instead of a list.
-
-        Without `allows_gaps`, no offset may be left out, so skipped and damaged offsets raise NoSourceError. Any other
-        failure always raises NoSourceError.
+        If offsets cannot be fetched for any other reason, NoSourceError is raised.
         """
         is_compacted = self._replica.log.may_have_gaps
         while offset < end_offset:
@@ -165,8 +162,10 @@ class Peers:
         """Returns the batches at the start of a fetch response that a repair can use. They must be intact, lie between
         `offset` and `end_offset`, and agree with the local log's leader epochs.
 
-        If the response begins at or after `end_offset`, its first batch is returned alone. That tells the caller that
-        the other broker's log skips the wanted offsets. Raises NoSourceError if nothing is usable.
+        There is one exception. If the other broker's log skips all the wanted offsets, the response begins at or after
+        `end_offset`. The result is then just the response's first batch, so that the caller can see the gap.
+
+        Raises NoSourceError if nothing is usable.
         """
         log = self._replica.log
         usable = list[RecordBatch]()

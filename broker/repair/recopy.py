@@ -1,9 +1,11 @@
 """Fetches a fresh copy of a follower's log from the leader, next to the old log, and then swaps the two.
 
-| class                | reason                                                  | the follower   | the old log   |
-|----------------------|---------------------------------------------------------|----------------|---------------|
-| `LogRecopy`          | It lacks tombstones or markers that the leader removed. | is out of sync | is deleted    |
-| `DifferentLogRecopy` | The operator has chosen the leader's records.           | stays in sync  | becomes stray |
+There are two kinds of copy:
+
+- `LogRecopy` is for a follower that has missed tombstones or transaction markers, which the leader has since removed.
+  The follower is out of sync during the copy, and its old log is deleted afterwards.
+- `DifferentLogRecopy` is for a follower whose records differ from the leader's, after the operator has chosen to keep
+  the leader's records. The follower stays in sync during the copy, and its old log is kept as a stray log.
 
 `LogRecopy` is needed after a follower's disk was restored from an old snapshot. If that follower simply caught up, it
 would keep deleted keys and open transactions forever. `broker/replication/removed_tombstones.py` finds such followers.
@@ -35,10 +37,11 @@ logger = logging.getLogger(__name__)
 
 PAUSE_S: Final = 0.2
 JOIN_WAIT_S: Final = 10.0
-"""How long a fresh copy of a follower's log waits before it replaces an old log that is longer.
+"""How long `DifferentLogRecopy` waits for a follower to join the ISR, before it gives up the end of the old log.
 
-The wait begins when the copy has reached the leader's high watermark. It gives the follower time to join the ISR with
-its old log. If the leader accepts the old log, the follower joins within this time, and the copy keeps waiting.
+The wait begins when the copy has reached the leader's high watermark, but is still shorter than the old log. The old
+log's extra records may be valid, and just not committed yet. In that case the follower joins the ISR within this time,
+and the copying continues until the copy has those records too. Otherwise the shorter copy replaces the old log.
 """
 
 ReplaceLog = Callable[[Replica, Log, Callable[[], bool]], Awaitable[bool]]

@@ -140,8 +140,9 @@ class Scrubber:
     def _will_read(self, name: TopicPartition) -> bool:
         """Whether a scrub is running here and has not finished the partition `name` yet.
 
-        If so, a scrub on another broker may wait until this broker has computed that partition's digests. All brokers
-        read the partitions in the same order, so two scrubs never wait for each other.
+        A scrub on another broker may ask this broker for the partition's digests, to compare the replicas. While the
+        result is True, that scrub may be told to ask again later. All brokers read the partitions in the same order, so
+        two scrubs never wait for each other.
         """
         return self._is_running and (self._last_read is None or _order(*name) > _order(*self._last_read))
 

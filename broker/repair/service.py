@@ -83,11 +83,12 @@ def _describe_accepted(log: Log) -> str:
 
 
 def _describe_blockage(replica: Replica) -> Blockage:
-    """Returns the facts that `doctor` needs to suggest a remedy for a log's damaged records:
+    """Returns the facts that `doctor` needs to suggest a remedy for a log's damaged records.
 
-    - whether this is the partition's only replica;
-    - the offset after the last damaged record, if the operator could get rid of the damage by deleting all records
-      before that offset.
+    - `is_only_replica` says whether the partition has no other replica.
+    - `trim_offset` is the offset after the last damaged record. The operator can remove the damage by deleting all
+      records before this offset. `trim_offset` is None if that deletion is unsafe or impossible, as in a compacted or
+      internal topic.
     """
     log = replica.log
     end_offset = log.holes[-1].end_offset
@@ -118,16 +119,17 @@ class RepairService:
         A follower that is still at the same offset in the next survey may be stuck at a damaged batch.
         """
         self._read: dict[TopicPartition, None] = {}
-        """The partitions that still have to be checked for damage at the offset where they were last read. A consumer
-        may be stuck at that offset. The dict is used as an ordered set.
+        """The partitions that are waiting for `log.check_last_read`. That method looks for damage at the offset of the
+        log's latest read, because a consumer may be stuck there. The dict is used as an ordered set.
         """
         self._gaps: set[tuple[TopicPartition, int]] = set()
         self._missing: dict[str, str] = {}
         self.differences: dict[Replica, int] = {}
-        """For each replica, the offset at which a repair found intact records that differ from another replica's.
+        """For each replica, the offset at which a repair found that this replica and another have different, intact
+        records.
 
-        The `comparison` package then tries to confirm the difference, which requires that both replicas can read the
-        offset. Once that package has stored the difference, the entry here is removed.
+        Such a difference is only suspected. The `comparison` package tries to confirm it by reading the record from
+        both replicas, and stores it if it is confirmed. The entry here is then removed.
         """
         self._is_stopped = False
         self.repairs = 0

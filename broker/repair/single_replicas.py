@@ -1,12 +1,11 @@
 """Decides which logs may continue automatically after they have lost their first or last segments
 (storage/damage/lost_ends.py).
 
-Consumer offsets and transactions may refer to the records in a log's last segments, and must be adjusted if those
-records are lost. The adjustment begins when the broker registers, so such a loss is accepted only while the node
-starts:
+A loss of the last segments is accepted only while the node starts. Consumer offsets and transactions may refer to the
+lost records, and must then be adjusted. That adjustment begins with the broker's registration:
 
-1. The broker registers without listing the log as intact (broker/node/run_state.py).
-2. The controller therefore records a data loss.
+1. When the broker registers, it lists the logs that have lost no records (broker/node/run_state.py).
+2. The log with the lost segments is not on that list, so the controller records a data loss.
 3. The coordinators adjust transactions and consumer offsets, as they do after a power failure.
 """
 

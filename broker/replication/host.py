@@ -66,8 +66,10 @@ class IdleReader(Protocol):
     """
 
     def wake(self, has_records: bool = False) -> None:
-        """Makes the fetch session read this idle replica again, from its next fetch on. A fetch that is already waiting
-        for data then waits on this replica too.
+        """Ends the replica's idle state, so that the session's fetches no longer skip the replica.
+
+        If one of the session's fetches is already waiting for data, new records in this replica can now complete that
+        fetch too.
         """
 
     def wake_if_outdated(self) -> None: ...
@@ -75,10 +77,11 @@ class IdleReader(Protocol):
     def on_high_watermark(self) -> None: ...
 
     def note_fetches(self) -> None:
-        """Updates the statistics of an idle replica, which has had nothing new to read.
+        """Adds the fetches that have skipped the idle replica to the replica's statistics.
 
-        Fetches skip an idle replica, and so do not update its statistics. This method adds the fetches since its last
-        call to the replica's counters. If the reader is a follower, it also updates that follower's last fetch times.
+        A fetch that skips a replica does not update the replica's fetch counter. This method adds all such fetches
+        since its previous call. If the fetches came from a follower, the method also updates that follower's last fetch
+        times.
         """
 
 

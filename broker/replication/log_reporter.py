@@ -71,10 +71,11 @@ class LogReporter:
     def _time_ms(self) -> int:
         """Returns the wall-clock time for a report of log end offsets to the controller.
 
-        A machine without a clock battery may boot with a time in the past. So the result has two lower bounds:
+        A machine without a clock battery may boot with a time in the past. So the result is never earlier than these
+        times:
 
         - the timestamp of the newest record in this broker's coordinator logs;
-        - the time of the last data loss known to this broker.
+        - the time of the latest leader election that may have lost records, in any partition.
         """
         logs = (each.log for each in self._replicas if each.topic_partition.topic in COORDINATOR_TOPICS)
         written_ms = max((segment.max_timestamp or 0 for log in logs for segment in log.segments[-2:]), default=0)

@@ -44,8 +44,11 @@ A leader still answers such a fetch with one batch and the partition's offsets. 
 the follower from the ISR at once, so that producers need not wait for it.
 """
 JOIN_WAIT_S: Final = 0.25
-"""The shortest time that the high watermark normally waits for a follower that is about to join the ISR. The time
-counts from when the follower was last caught up.
+"""How long the high watermark waits for a follower that is about to join the ISR, counted from when the follower was
+last caught up.
+
+A follower with long intervals between its fetches gets more time (`JOIN_WAIT_ROUNDS`). The argument `wait_max_s` of
+`FollowerState.join_deadline_s` caps the wait, even below this value.
 """
 JOIN_WAIT_ROUNDS: Final = 3
 """How long the high watermark waits for a follower that is about to join the ISR. The unit is the interval between the
@@ -66,10 +69,10 @@ class FollowerState:
     last_fetch_s: float = NEVER_S
     last_caught_up_s: float = NEVER_S
     round_s: float = 0.0
-    """The time between the follower's last two fetches, or 0 unless the follower is keeping pace.
+    """The time between the follower's last two fetches while the follower keeps pace with the leader. Otherwise 0.
 
-    Keeping pace means that the follower is behind the leader's log end, but only by the records that were appended
-    since its previous fetch.
+    A follower keeps pace if it lacks some records, but only those that the leader has appended since the follower's
+    previous fetch.
     """
     previous_round_s: float = 0.0
     broker_epoch: int | None = None
@@ -143,10 +146,11 @@ class FollowerState:
         self.last_caught_up_s = max(self.last_caught_up_s, now_s)
 
     def caught_up_s(self, fetch_offset: int) -> float:
-        """Returns the last time at which the follower was caught up with the leader, taking a new fetch into account.
+        """Returns when the follower was last caught up with the leader, given that it is now fetching at
+        `fetch_offset`.
 
-        `fetch_offset` is the offset of the new fetch, and must be below the leader's log end offset. This method works
-        both before and after that fetch has been recorded.
+        `fetch_offset` must be below the leader's log end offset. You may call this before or after passing the fetch to
+        `record_fetch`.
         """
         has_reached = fetch_offset >= self.last_fetch_leader_end_offset
         return max(self.last_caught_up_s, self.last_fetch_s) if has_reached else self.last_caught_up_s
@@ -356,10 +360,10 @@ class Partition:
         return high_watermark
 
     def join_deadline_s(self, own_end_offset: int, now_s: float, join_wait_max_s: float) -> float | None:
-        """Returns the earliest time at which the high watermark stops waiting for a follower that is about to join the
-        ISR. Returns None if it waits for no such follower.
+        """Returns the next time at which the high watermark may advance without a fetch, or None.
 
-        At that time, the high watermark may advance without another fetch.
+        The high watermark is held back for each follower that is about to join the ISR, but only until that follower's
+        deadline. The result is the earliest of these deadlines that has not passed.
         """
         maximal_isr = self.maximal_isr
         deadlines = [
@@ -423,11 +427,12 @@ class Partition:
         return in_sync if len(in_sync) < len(self.isr) else None
 
     def isr_without_full(self, follower: FollowerState) -> tuple[int, ...] | None:
-        """Returns a new ISR to propose, which leaves out `follower` because its disk is full. Returns None if the
-        follower cannot be removed now.
+        """Returns a new ISR to propose, without `follower`, whose disk is full. Returns None if the follower cannot be
+        removed now.
 
-        The follower is not removed if the ISR would fall below min.insync.replicas, because writes with acks=all would
-        fail either way. It then stays in the ISR, and can be elected leader, until replica.lag.time.max.ms has passed.
+        The ISR never shrinks below min.insync.replicas here. That would not help producers, because such a small ISR
+        rejects writes with acks=all. Instead, the follower stays in the ISR for replica.lag.time.max.ms, and can still
+        be elected leader.
         """
         if follower.broker_id not in self.maximal_isr:
             follower.last_caught_up_s = NEVER_S  # It is not about to join.

@@ -19,11 +19,13 @@ On a full disk, creating a log is retried every second (`retry_creation`), and c
 meanwhile. Kafka treats a full disk as a failed directory. Creation is also retried while a user's own folder has the
 name that the log needs.
 
-A missing log is not recreated empty if its only copy may still exist:
+A missing log is normally created empty. But in these cases its records may still exist, so the replica stays offline
+instead:
 
-- A directory that may hold the log is offline.
-- The only in-sync replica was in a directory that was removed from `log.dirs`. In this case Kafka creates an empty log
-  in another directory, and serves that log from the second start on.
+- A log directory is offline, and may hold the log.
+- The log was the only in-sync replica, and its log directory was removed from `log.dirs`. Kafka creates an empty log in
+  another directory, and serves that log from the second start on.
+- The log was the only in-sync replica, and its folder has disappeared from the log directory.
 
 Counterpart: ReplicaManager.applyDelta, BrokerMetadataPublisher, TopicConfigHandler, LogManager's stray detection.
 """
@@ -419,9 +421,9 @@ class ReplicaPublisher:
         """Whether a log without a topic id may hold the records of a deleted topic of the same name. The caller renames
         such a log as stray, as Kafka does.
 
-        A log's topic id is synced by the log's first flush. If the node crashes before that flush, the records can
-        survive while the id is lost. The topic may then have been deleted and recreated while the node was down. So the
-        result is True for a log that has records, was never flushed, and was not shut down cleanly.
+        A new log's topic id is not safely on disk until the log's first flush. So a crash before that flush can lose
+        the id but keep the records. While the node is down, the topic may be deleted and recreated. The result is
+        therefore True for a log that has records, was never flushed, and was not shut down cleanly.
         """
         never_flushed = partition_log.recovery_point == 0 and not self._directories.of(partition_log).had_clean_shutdown
         return never_flushed and partition_log.log_end_offset > 0

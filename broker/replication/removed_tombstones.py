@@ -5,13 +5,11 @@ learns that the transaction has ended. Compaction therefore keeps both while a r
 also fall behind after they were removed, for example when its disk is restored from a snapshot.
 
 So whenever a follower fetches from below the stored offset, the leader includes that offset in its response. The
-follower reacts as follows:
+follower's reaction depends on its own log:
 
-| the follower's log                              | the follower                                      |
-|-------------------------------------------------|---------------------------------------------------|
-| is empty                                        | stores the leader's offset, and appends           |
-| is being copied, and started after the removal  | appends                                           |
-| is older than the removal                       | copies the log again (`broker/repair/recopy.py`)  |
+- If the log is empty, the follower stores the leader's offset, and appends the fetched records.
+- If the follower began to copy the log from scratch after the leader's removal, it appends the fetched records.
+- Otherwise the follower may have missed tombstones, and copies the log again (`broker/repair/recopy.py`).
 
 The stored offset is made durable before the compacted segment replaces the old one. Apache Kafka and earlier Barnabas
 releases neither store nor send this offset, and their followers ignore it. Tombstones that these versions remove are
@@ -49,11 +47,11 @@ class _Removal(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The partition's leader epoch when the tombstones were removed. After an unclean election, a later epoch may have
     new records at the same offsets, and the removal does not apply to those."""
     is_copied: bool
-    """Whether a follower is still copying this log from scratch, and began after the leader had removed the tombstones.
+    """Whether this log is an unfinished copy from scratch that began after the leader had removed the tombstones.
 
-    Normally, a follower whose log ends below `end_offset` must start over. Its log may hold records that were deleted
-    by tombstones which the follower will never get. A copy that began after the removal never got those records, so it
-    may continue.
+    Normally, a follower whose log ends below `end_offset` must copy the log again. It may have an old record for a key,
+    and will never get the tombstone that deletes that key. A copy that began after the removal has no such old records,
+    so it may continue.
     """
 
 
@@ -76,8 +74,8 @@ class RemovedTombstones:
         self._stored: dict[_Key, _Removal] = {}
         self._lock = asyncio.Lock()
         self.outdated: dict[Replica, int] = {}
-        """The followers that must copy their logs again because they missed removed tombstones. Each value is the
-        leader epoch in which that was detected.
+        """This broker's follower replicas that have missed removed tombstones, and so must copy their logs again. Maps
+        each replica to the leader epoch in which the problem was detected.
         """
 
     def end_offset(self, replica: Replica) -> int:
@@ -106,11 +104,11 @@ class RemovedTombstones:
         self._removals[_key(replica)] = _Removal(end_offset, replica.state.leader_epoch, is_copied=True)
 
     def finish_copies(self, replicas: Mapping[_Key, Replica]) -> None:
-        """Clears the `is_copied` flag of each log whose copy from scratch is complete.
+        """Clears the `is_copied` flag of each log that a follower has finished copying from scratch.
 
-        The leader has removed tombstones up to some offset. While a follower copies the log from scratch, the flag lets
-        it append below that offset. The copy is complete once the log is synced up to that offset. If the log later
-        ends below the offset again, it has lost records, and must be copied again.
+        For example, the leader has removed tombstones up to offset 500. During the copy, the flag allows the follower
+        to append records below offset 500. The copy is finished once the follower's log is synced up to offset 500. If
+        the follower later loses records and falls back below offset 500, it must copy the log again.
         """
         for key, each in self._removals.items():
             if each.is_copied and key in replicas and replicas[key].log.recovery_point >= each.end_offset:
@@ -153,8 +151,7 @@ class RemovedTombstones:
         self._stored = dict(self._removals)
 
     async def store_changes(self) -> None:
-        """Saves to disk up to which offset each log's tombstones were removed, if that has changed. Call this
-        periodically.
+        """Writes any unsaved changes to the file that records the removed tombstones. Call this periodically.
 
         A failed write is ignored, because the next call tries again. A disk failure is reported by the partitions'
         logs.

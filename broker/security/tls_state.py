@@ -180,9 +180,11 @@ def check_to_controllers(old: TlsState, new: TlsState) -> None:
     Without this check, the problem would go unnoticed until the next controller election, because open connections keep
     working.
 
-    The controllers' own stores are not known here. The check assumes that they are the same as `old`, and tries a
-    handshake between `old` and `new`. If even a handshake between `old` and `old` fails, the controllers must have
-    other stores, and the check is skipped.
+    This node does not know the controllers' stores, and assumes that they equal `old`. So the check simulates a TLS
+    handshake between a node with the `new` stores and a controller with the `old` stores.
+
+    That assumption cannot be right if two nodes that both use the `old` stores would reject each other. In that case
+    the check is skipped.
     """
     if not _handshake_problem(old, old) and (problem := _handshake_problem(old, new)):
         raise CredentialsError(

@@ -33,10 +33,11 @@ TIMING_TOLERANCE: Final = 0.1
 """The fraction of the sampling interval by which a sample may be early or late."""
 
 Names: TypeAlias = Mapping[str, frozenset[str] | None]
-"""Maps the name of each topic or group to the topics that a user must also be allowed to describe.
+"""Maps topic names or group names to sets of topics, for authorization.
 
-To see a time series, a user needs the Describe permission on its topic or group, and on all topics in the set. For a
-group, the set has the topics that the group reads. For a topic, it is empty. None stands for all topics.
+To see a group's time series, a user needs the Describe permission on the group and on every topic in its set. The set
+has the topics that the group reads, and None stands for all topics. A topic's set is empty, because Describe on the
+topic itself is enough.
 """
 
 

@@ -34,11 +34,10 @@ class _RowFilter:
         self._index_by_id: dict[int, int] = {}
         self._applied: tuple[bytes, set[int]] | None = None
         self._withheld_until: dict[int, float] = {}
-        """Maps a group's row id to the last minute whose data is hidden from the caller.
+        """Maps a group's row id to a minute. The caller may see only the group's data from after that minute.
 
-        A group's lag includes every topic that the group reads. The caller may lack the permission to describe one of
-        those topics. The group's data is then hidden up to the last minute in which the group read that topic. If the
-        group still reads the topic, the value is infinite.
+        A group's lag includes every topic that the group reads, even a topic that the caller may not describe. The
+        value is the last minute in which the group read such a topic, or infinity if the group still reads the topic.
         """
         self.partly_withheld: set[str] = set()
         self.names: list[str] = []

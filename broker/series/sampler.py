@@ -1,11 +1,12 @@
 """Samples a broker's counters, log sizes and latest group lags into a `PeriodValues`.
 
-The console adds up the values of all brokers. That is correct for the counters, because only a leader counts a write.
+The console adds up the values of all brokers, so each value must be counted by only one broker. Only a partition's
+leader counts its writes and reports its size.
 
-A partition's size is reported by its leader too, but brokers do not sample at exactly the same moment. Suppose that
-broker 1 samples, a partition's leadership moves to broker 2, and then broker 2 samples. The partition's size would be
-counted twice, or not at all after a move in the other direction. So a broker checks whether it has gained or lost a
-partition's leadership since its previous sample. If it has, it reports the size of that partition's topic as unknown.
+For sizes, that rule is not enough, because brokers do not sample at exactly the same moment. Suppose that broker 1
+samples, a partition's leadership moves to broker 2, and then broker 2 samples. The partition's size would be counted
+twice. After a move in the other direction, it would not be counted at all. So a broker reports a topic's size as
+unknown if it has gained or lost a leadership in that topic since its previous sample.
 """
 
 from __future__ import annotations
@@ -123,10 +124,11 @@ class SeriesSampler:
     def _read_topics(self, sizes: dict[str, float]) -> Generator[None, None, dict[str, Candidate]]:
         """Returns each topic's size, its traffic since the last sample, and its activity score, by topic name.
 
-        A broker records time series only for the topics with the highest scores. But the console computes a topic's
-        total from the series of all brokers that have a replica. So the followers of a busy topic should record it too.
-        That is why replication traffic counts as activity, and why the result includes topics that this broker only
-        follows.
+        The activity score is the number of bytes that were produced, consumed or replicated to this broker. A broker
+        records time series only for the topics with the highest scores.
+
+        The console computes a topic's total from the series of all brokers that have a replica. A broker must therefore
+        record a busy topic even if it is only a follower. That is why replicated bytes count towards the score.
         """
         topics_stats = self._replicas.topics_stats
         counts: dict[TopicStats, tuple[int, ...]] = {}

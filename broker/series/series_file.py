@@ -1,5 +1,7 @@
-"""The file that stores the time series: an append-only list of periods and catalogs. A later entry replaces an earlier
-version of the same item.
+"""The append-only file that stores a broker's time series.
+
+The file has two kinds of entries. `PeriodValues` has the values of all series for one minute or quarter of an hour.
+`Catalog` has the topic and group names, and the broker's start times. To update an entry, a new version is appended.
 
 Each entry consists of a length, a checksum, and data in MessagePack format. The file is disposable, so it is never
 synced, and reading ends at the first damaged entry. All methods block.

@@ -13,10 +13,10 @@ A fetch takes three steps: `next_range` names the offsets to look for, the calle
 A group can postpone records in two ways. A redelivery backoff postpones a record that has failed. A delivery delay
 postpones a new batch until its newest timestamp is old enough by the leader's clock.
 
-Postponing needs another way to count record locks. Kafka counts every offset from the start offset to the last
-delivered one. A postponed record holds back the start offset, so the count would soon reach the limit and stop all
-delivery. A group that postpones records therefore counts only those that are available now, acquired, or being
-archived.
+Kafka counts every offset from the start offset to the last delivered offset toward the limit on record locks. That does
+not work with postponed records. The start offset cannot move past a postponed record, so the count would soon reach the
+limit and stop all delivery. In a group that postpones records, a record therefore counts only while it is available for
+immediate delivery, acquired, or being archived.
 
 Counted this way, the limit on locks no longer bounds memory. So there is a second limit: a partition tracks at most
 RUNS_MAX ranges of records. At that limit, it delivers no new records until the oldest ones are finished.
@@ -91,8 +91,10 @@ def capacity_of(runs: Runs, settings: ShareSettings) -> int:
 
 
 def next_offset(runs: Runs, settings: ShareSettings) -> int | None:
-    """Returns the first offset that a member can acquire. Returns None if no record is waiting for redelivery, and the
-    limit on record locks allows no new records.
+    """Returns the first offset that a member can acquire, or None if there is none.
+
+    Records that are due for redelivery come first. A new record can be acquired only while the limit on record locks
+    has not been reached.
     """
     for run in runs.available:
         if run.is_free:
@@ -224,8 +226,9 @@ def _throttled_size(free: Sequence[Run], throttled_count: int, delivery_count_li
 
 
 def _take_first(runs: Runs, free: Sequence[Run], count: int, last_offset: int) -> list[Run]:
-    """Returns the runs (offset ranges) that hold the first `count` records in `free`, not beyond `last_offset`. The
-    last run is split if necessary.
+    """Takes up to `count` records from the start of `free`, and returns their runs (offset ranges).
+
+    No record after `last_offset` is taken. If only a part of a run is taken, that run is split.
     """
     found = []
     for run in free:

@@ -150,8 +150,11 @@ class DeadLetterWriter:
 async def _find_gaps(source: SharePartition, offsets: Sequence[int]) -> set[int]:
     """Returns which of the sorted offsets have no record, and so need no dead letter.
 
-    An archived offset can lack a record for two reasons. Compaction may have removed the record after its delivery. Or
-    the offset was delivered by Apache Kafka or an older Barnabas release, which deliver even offsets without a record.
+    An archived offset can lack a record for two reasons:
+
+    - Compaction removed the record after its delivery.
+    - Apache Kafka or an older Barnabas release delivered the offset. Those brokers do not skip offsets that have no
+      record.
 
     If the log cannot be read at an offset, the offset is assumed to have a record.
     """
@@ -191,8 +194,9 @@ def _build_batch(
     destination: Destination,
     now_ms: int,
 ) -> tuple[RecordsBuilder, int]:
-    """Packs as many dead letters as fit into one batch. Returns the batch's builder, and the number of packed dead
-    letters that lack the original value.
+    """Packs as many dead letters as fit into one batch. Returns the batch's builder, and how many of the packed dead
+    letters have the `VALUE_MISSING` header. That header says that the original record was unavailable, or too large to
+    copy.
 
     In `letters`, each dead letter is paired with one of these:
 

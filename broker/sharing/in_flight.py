@@ -218,8 +218,8 @@ class InFlightRecords:
 def largest_timeout(expired: Iterable[Run], now_ms: int) -> LockTimeout:
     """Summarizes the records whose locks have just expired, for diagnostics.
 
-    The records in `expired` are grouped by the fetch that acquired them. The result describes only the largest group:
-    how many records it has, and how many records that fetch had asked for.
+    The records may have been acquired by several fetches. The summary covers only the fetch with the most expired
+    records. It gives the number of those records, and the fetch's `max_records`.
     """
     counts: Counter[tuple[str, int, int]] = Counter()
     for run in expired:

@@ -1,9 +1,11 @@
 """Tracks one share partition's in-flight records as runs. A run is a range of offsets that all have the same state.
 
-The runs cover `start_offset` to `end_offset` without a hole. All records below `start_offset` are finished, and none
-from `end_offset` on was ever delivered. A run is split only when some of its records change their state and others do
-not. So the work depends on the number of runs, not on the number of records. A fetch looks only at the available runs,
-because thousands of finished runs can pile up behind one slow record.
+The runs cover `start_offset` to `end_offset` without a hole. The records below `start_offset` are finished. The records
+at or above `end_offset` have never been delivered.
+
+A run is split only when some of its records change their state and others do not. So the work depends on the number of
+runs, not on the number of records. A fetch looks only at the available runs, because thousands of finished runs can
+pile up behind one slow record.
 
 An available run can be postponed, for a backoff or a delay. Only this leader knows that the run is postponed: the state
 stored at the share coordinator is AVAILABLE. Counterpart: InFlightBatch, InFlightState, RecordState.
@@ -48,9 +50,9 @@ class Run(msgspec.Struct, gc=False, eq=False):
     state: RecordState
     delivery_count: int
     batch: range
-    """The range of offsets that was first delivered as one unit, and that includes this run.
+    """The offset range of the delivery in which this run's records were first sent to a member.
 
-    That range is also redelivered as one unit, even if it has since been split into several runs.
+    The whole range is also redelivered together, even if it has since been split into several runs.
     """
     member_id: str = ""
     acquired_ms: int = 0
@@ -174,8 +176,8 @@ class Runs:
     def archive_empty(self, run: Run) -> None:
         """Archives a run (offset range) that has no records.
 
-        Offsets without records do not count toward the limit on record locks, so any number of these runs could pile
-        up. To save memory, adjacent ones are merged.
+        A limit on record locks normally keeps the number of runs small. But offsets without records do not count toward
+        that limit, so empty runs could pile up. To save memory, adjacent empty runs are merged.
         """
         self.set_state(run, ARCHIVED)
         run.is_empty, run.delivery_count = True, 0

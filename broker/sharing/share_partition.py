@@ -64,15 +64,14 @@ The request's own size limit is usually 50 MB. But a member acquires only a few 
 such a large read would be wasted.
 """
 SEARCHES_AT_ONCE: Final = 4
-"""How many consecutive log searches may find nothing to deliver before the fetch yields to the event loop. A search
-finds nothing if the offsets have no records, or if the records are aborted or delayed.
+"""The most log searches that a fetch makes in a row. If none of them finds a deliverable record, the fetch yields to
+the event loop. A search finds nothing if the offsets have no records, or if the records are aborted or delayed.
 """
 VERIFY_INTERVAL_S: Final = 5.0
 """How often a share partition checks that its state at the share coordinator has not been replaced.
 
-An offset reset, for example, replaces the state. A successful write to the coordinator also proves that the state is
-still current, and restarts this interval. So a separate request is needed only while members fetch, but nothing is
-written.
+An offset reset, for example, replaces the state. Each successful write to the coordinator counts as a check, and
+restarts this interval. So a separate request is needed only if members keep fetching without causing any writes.
 """
 IDLE_START_STORE_S: Final = 10.0
 """How long the leader waits for a new group's first record before it stores the group's start offset anyway.
@@ -146,8 +145,8 @@ class SharePartition:
         self._leader_epoch = self._seen_epoch = replica.state.leader_epoch
         self._state_epoch = 0
         self._stored_progress = NO_START_OFFSET, NO_COUNT
-        """The start offset and the number of finished records after it (the delivery complete count), as the share
-        coordinator has last confirmed them.
+        """The latest progress that the share coordinator has confirmed, as (start offset, delivery complete count). The
+        count is the number of finished records after the start offset.
         """
         self._verify_due_s = 0.0
         self._is_verifying = self._is_paused = False

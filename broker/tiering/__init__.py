@@ -4,14 +4,17 @@ locally. A node without an object store imports nothing from here. Read `manager
     manager                              schedules all work; the rest of the broker knows it as a `RemoteTier`
     metadata_topic, metadata_reader      `__remote_log_metadata`, the only list of remote segments
     copying, deletion                    the leader's work
-    reading, fetches, follower_start     reads for consumers, and the start of a follower after the remote part
+    reading, fetches                     reads for consumers
+    follower_start                       lets a follower skip the records that are only in the object store
     storage_manager                      all access to the object store
 
 A broker that has no object store configured may still host a tiered log. So that no remote records are lost, it never
 changes that log's start offset or the leader epochs of its remote part. This has consequences:
 
-- The broker refuses to delete records from the log or to move the log between directories, with POLICY_VIOLATION.
-- It leaves a deleted topic's objects in the store.
-- While it is a follower, DeleteRecords requests time out.
-- It stays out of sync if it needs remote records to catch up.
+- As the leader, the broker rejects DeleteRecords requests with POLICY_VIOLATION.
+- As a follower, the broker does not adopt the leader's new log start offset. DeleteRecords requests to the leader then
+  time out.
+- The broker refuses to move the log between directories, with POLICY_VIOLATION.
+- The broker leaves a deleted topic's objects in the store.
+- The broker's replica stays out of sync if it needs remote records to catch up.
 """

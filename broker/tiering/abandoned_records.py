@@ -1,8 +1,8 @@
 """Finds the records that became unreadable when the operator accepted a new object store in place of the old one.
 
-The remote log metadata still lists the segments of the old store, and the log start offset still includes them. A
-consumer that reads their offsets gets errors. This module only reports those offsets and deletes nothing, because the
-operator might still copy the objects over from the old store. For an operator who gives the records up, `doctor`
+The segments in the old store are still listed in the remote log metadata, and their offsets are still part of the log.
+A consumer that reads these offsets gets errors. This module only reports the offsets and deletes nothing, because the
+operator might still copy the objects over from the old store. In case the operator gives the records up, `doctor`
 suggests a command that moves the log start offset past them.
 
 Segments that are still on the local disk are uploaded again to the new store (`lost_copies.py`).
@@ -79,10 +79,10 @@ class AbandonedRecords:
         return offset
 
     def describe(self) -> dict[str, str]:
-        """Returns a message for `doctor` about each log that starts with unreadable records, keyed by
-        `PARTITION@FIRST_READABLE_OFFSET`.
+        """Returns a message for `doctor` about each log that starts with unreadable records.
 
-        It also forgets the logs that this broker no longer leads.
+        The keys have the form `PARTITION@FIRST_READABLE_OFFSET`, such as `orders-0@500`. As a side effect, this method
+        drops the search results for logs that this broker no longer leads.
         """
         self._searches = {
             replica: each

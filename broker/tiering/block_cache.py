@@ -10,8 +10,9 @@ Most remote data is read once, by a consumer that replays a topic. So once a con
 is soon evicted, usually before the kernel has written it to the disk. A block that is downloaded a second time is
 evidently read more than once. Such a block stays for as long as there is room (the 2Q policy).
 
-Blocks are downloaded 8 MiB ahead of a consumer. A cache below 16 MiB has smaller blocks, and so makes more requests. A
-cache below 8 KiB, including a size of 0, keeps a single block of the largest size, and serves one read at a time.
+Blocks are downloaded 8 MiB ahead of a consumer. A cache below 16 MiB uses smaller blocks, and so makes more requests to
+the store. If the configured size is below 8 KiB (for example 0), small blocks would be useless. The cache then exceeds
+its configured size: it keeps one full-size block, and serves one read at a time.
 """
 
 from __future__ import annotations

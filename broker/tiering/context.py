@@ -36,12 +36,14 @@ class Guards(Protocol):
         """
 
     def earliest_ms(self) -> int:
-        """Returns the lowest timestamp that this broker may write into a remote segment's DELETE_STARTED event. That is
-        the timestamp that a new backup point would get now, or 0 without a backup.
+        """Returns the lowest timestamp that this broker may give a remote segment's DELETE_STARTED event.
 
-        Backup points from before the event may still need the segment. So `may_delete` keeps the segment's objects
-        until those points have expired. If this broker's clock is behind and the event used that clock, some of those
-        points would seem newer than the event. The objects would then be deleted too early.
+        The result is the current time as the backup sees it, or 0 if there is no backup.
+
+        A backup point is a point in time to which the cluster can be restored. Points older than the event may still
+        need the segment, so `may_delete` keeps the segment's objects until those points expire. This broker's clock may
+        be behind, though. With a timestamp from that clock, the event could seem older than a point that needs the
+        segment. The objects would then be deleted too early.
         """
 
     def damaged_segments(self) -> Iterable[Uuid]:
@@ -93,11 +95,12 @@ class TieringContext:
         return self.layers().effective
 
     def limit_to_difference(self, replica: Replica, end_offset: int) -> int:
-        """Returns `end_offset`, lowered to the first offset at which the partition's replicas may have different
-        records.
+        """Returns the first offset at which the partition's replicas may have different records, but at most
+        `end_offset`. If no difference is known or suspected, returns `end_offset`.
 
-        The object store can hold only one version of the records, and the operator has yet to choose which one. Until
-        then, the records from that offset on are neither copied to the store nor deleted by local retention.
+        The object store can hold only one version of the records, and the operator must choose that version. Until the
+        operator has chosen, the records from the first difference on are neither copied to the store nor deleted by
+        local retention.
         """
         offset = self.replicas.find_difference(replica.topic_partition, replica.topic_id)
         return end_offset if offset is None else min(offset, end_offset)

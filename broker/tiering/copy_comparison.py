@@ -27,10 +27,9 @@ LOAD_POLL_S: Final = 0.2
 
 
 def find_readable_end(segment: RemoteSegment, lineage: Lineage) -> int:
-    """Returns the offset up to which a reader might get this remote segment's records instead of the local log's.
-    `lineage` has the local log's leader epochs.
+    """Returns the end offset of the part of a remote segment that anyone might read in place of the local log.
 
-    There are two kinds of reader:
+    `lineage` has the local log's leader epochs. There are two kinds of reader:
 
     - A consumer reads the segment only as far as the segment's leader epochs match those of the local log.
     - A restore from the backup prefers the segment with the highest epoch. If the segment has a later epoch than the

@@ -239,9 +239,10 @@ class SegmentCopier:
     async def _begin_attempt(self, replica: Replica, new: RemoteSegment) -> RemoteSegment:
         """Records the start of an upload in `__remote_log_metadata`, and returns the segment metadata for the upload.
 
-        The result is normally `new`, which has a new segment id. After many failed uploads of the same records, the
-        result is the metadata of an earlier attempt, and nothing is written. That keeps endless failures from filling
-        the topic.
+        Normally, this writes `new` to the topic and returns it. Each attempt then has its own segment id.
+
+        Endless failures would fill the topic that way. So after many failed uploads of the same records, this reuses
+        the segment id of an earlier attempt. It returns that attempt's metadata, which is already in the topic.
         """
         failures = self.failures.get(replica)
         failed = None if failures is None else failures.take_settled()

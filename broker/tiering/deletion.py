@@ -7,14 +7,14 @@ The partition's leader does this. A deleted topic has no leader, so the work fal
 `__remote_log_metadata` partition that holds the topic's events. All progress is stored in `__remote_log_metadata`, so
 another broker can continue after a failure.
 
-Other clusters may share the store's prefix. So the store is never listed, and only objects that this cluster's metadata
-names are removed.
+Other clusters may share the store's prefix. So this module never lists the store. It removes an object only if the
+object's segment is in this cluster's metadata.
 
 Some deletions have to wait:
 
-- A failed copy is deleted only once another copy has its records.
-- An upload that timed out may still arrive, and would recreate a deleted object. So a failed copy is also kept for
-  twice `barnabas.tiered.failed.copy.delete.delay.ms`.
+- A failed copy is deleted only once its records are in another copy, or lie below the log start offset.
+- An upload that timed out may still arrive, and would recreate a deleted object. So the deletion of a failed copy waits
+  for `barnabas.tiered.failed.copy.delete.delay.ms` before DELETE_STARTED, and equally long after it.
 - If the cluster has a backup, a segment is kept for as long as the backup may need it.
 
 Counterpart: RemoteLogManager.RLMExpirationTask and deleteRemoteLogPartition, which makes a single attempt.

@@ -14,11 +14,13 @@ from typing import Final
 from storage.remote.segment_metadata import RemoteSegment
 
 ATTEMPTS_MAX: Final = 20
-"""After this many failed uploads of one segment, a new attempt reuses the remote segment id of the oldest attempt.
+"""The most remote segment ids that failed uploads of one segment may use up.
 
-An upload that timed out may still reach the store later. It would then overwrite the objects of the new attempt, which
-has the same id. So the new attempt waits until the oldest upload can no longer arrive. With the default retry
-intervals, this adds no delay, because this many attempts take longer than that.
+Each upload attempt normally gets a new id. After this many failures, the next attempt reuses the oldest attempt's id.
+
+An upload that timed out may still reach the store later, and would overwrite newer objects with the same id. So an id
+is reused only once its old upload can no longer arrive. With the default retry intervals, that time has already passed
+after this many attempts.
 """
 
 

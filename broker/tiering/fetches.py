@@ -1,16 +1,17 @@
 """The remote reads of Fetch requests.
 
-A fetch never waits for the store itself. It starts a read from remote storage, and meanwhile treats the partition as
-having no data. The read continues even if the fetch returns, and its result is kept for the same fetch or a later one.
-So other partitions are not delayed, and a consumer makes progress however slow the store is. Apache Kafka discards a
-result that comes after remote.fetch.max.wait.ms.
+A fetch never blocks on remote storage. It starts a remote read in the background, and meanwhile treats the partition as
+having no data. If the read finishes while the fetch is still waiting for data, that fetch gets the result. Otherwise
+the result is kept for the consumer's next fetch. So other partitions are not delayed, and a consumer makes progress
+however slow remote storage is. Apache Kafka discards a result that comes after remote.fetch.max.wait.ms.
 
 A kept result takes space in the disk cache, and its consumer may never come back for it. So if other reads are waiting
 for space, the results of consumers that seem gone are dropped. A consumer seems gone when it has not fetched for twice
 its longest pause so far.
 
-At first, nothing is known about a consumer's pauses, so the first result of a slow consumer may be dropped. Its next
-fetch then shows how long it pauses, and the repeated read's result is kept long enough.
+At first, nothing is known about a consumer's pauses, so the first result of a slow consumer may be dropped. When that
+consumer fetches again, the broker learns the length of its pause. The broker then repeats the read, and this time keeps
+the result long enough.
 
 Counterpart: DelayedRemoteFetch, RemoteLogReader.
 """

@@ -7,9 +7,10 @@ permission to read. So every replica checks each copy itself, just before it del
 If a copy is missing or wrong, the leader uploads the segment again. The first copy stays in the metadata, because it
 may still exist in a different store.
 
-Local retention also rolls the active segment if it is past the local retention limit. A segment's age normally comes
-from its records' timestamps. If a segment that is already in the store has a timestamp in the future, the file's
-modification time is used instead.
+Local retention also rolls the active segment if it is past the local retention limit.
+
+A segment's age normally comes from its records' timestamps. But a segment may have a timestamp in the future. Once
+such a segment has been copied to the store, its age comes from the file's modification time instead.
 
 Apache Kafka does not check the copies, and relies on the metadata alone.
 """
@@ -32,6 +33,8 @@ from storage.remote.errors import DamagedCopyError, StoreError
 CHECKED_AT_ONCE: Final = 32
 """The most remote copies that are verified in one step, before their local segments are deleted. The number is small,
 so that little time passes between a copy's check and the deletion.
+
+A step exceeds this limit if the first local segment alone spans more remote copies.
 """
 CONCURRENCY: Final = 2
 RETRY_S: Final = 5.0

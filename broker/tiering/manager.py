@@ -44,8 +44,10 @@ from storage.remote.segment_metadata import SegmentEvent, SegmentState
 logger = logging.getLogger(__name__)
 
 SHORTEST_PAUSE_S: Final = 1.0
-"""The minimum pause between two rounds of tiering work. Rounds run periodically, but a metadata change starts the next
-round early, after this pause. If remote.log.manager.task.interval.ms is shorter, it applies instead.
+"""The minimum pause between two rounds of tiering work.
+
+Rounds normally run every remote.log.manager.task.interval.ms. A metadata change starts the next round early, but not
+before this pause is over. If the configured interval is shorter than this pause, the pause shrinks to the interval.
 """
 
 

@@ -1,7 +1,8 @@
 """Follows all partitions of `__remote_log_metadata`, and applies their committed records to a `RemoteLogState`.
 
-There is one task for each broker that leads partitions of the topic. The task reads the local logs if that is this
-broker, and otherwise sends Fetch requests. The records are applied in time slices, while the node serves.
+The reader groups the topic's partitions by leader, and runs one task for each leader. The task for this broker reads
+the local logs. The other tasks send Fetch requests. A task pauses regularly while it applies records, so that the node
+can keep handling requests.
 
 After startup, the reader asks for each partition's end offset. The partition is *loaded* once it has been read up to
 that offset. Until then, the `RemoteLogState` may lack segments that exist.

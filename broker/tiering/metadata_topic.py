@@ -99,8 +99,10 @@ class MetadataTopic:
         return bool(cursors) and cursors[metadata_partition(*key, len(cursors))].is_loaded
 
     def is_complete_for(self, key: PartitionKey) -> bool:
-        """Whether this broker knows all of the partition's remote segments. The partition's part of
-        `__remote_log_metadata` must be loaded, and no record anywhere in that topic may have been unreadable.
+        """Whether this broker knows all remote segments of the user partition `key`. Two conditions must hold:
+
+        - The broker has loaded the partition of `__remote_log_metadata` that holds the events for `key`.
+        - The broker has found no unreadable record in any partition of `__remote_log_metadata`.
         """
         return self.is_loaded(key) and not self._reader.has_unreadable_records
 

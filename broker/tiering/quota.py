@@ -21,8 +21,9 @@ RECHECK_S: Final = 1.0
 
 class ByteQuota:
     def __init__(self, limit: Callable[[], int], samples: int, sample_s: int, clock: Clock) -> None:
-        """Creates a quota of `limit()` bytes per second. After an idle period, it allows a burst worth `samples - 1`
-        windows of `sample_s` seconds.
+        """Creates a quota of `limit()` bytes per second.
+
+        After an idle period, a burst of `limit() * (samples - 1) * sample_s` bytes causes no delay.
         """
         self.limit = limit
         self._burst_s = (samples - 1) * sample_s

@@ -72,11 +72,10 @@ class RemoteParts:
         await self._apply(replica, part)
 
     def _inputs(self, replica: Replica) -> tuple[object, ...]:
-        """Returns values that show whether a log must be compared with its remote segments again. The caller repeats
-        the comparison whenever the values change.
+        """Returns a snapshot of the state that affects the comparison of a log with its remote segments.
 
-        No new comparison is needed when a segment is uploaded or when this replica deletes one. So neither event
-        changes the values.
+        The caller repeats the comparison whenever the snapshot changes. Two routine events need no new comparison, and
+        leave the snapshot unchanged: the upload of a segment, and the deletion of a segment by this replica.
         """
         log, state = replica.log, self._metadata.state
         deleted_end = state.deleted_ends.get(key_of(replica), 0)
@@ -94,9 +93,12 @@ class RemoteParts:
 
     def report(self, other_gaps: dict[str, str]) -> None:
         """Reports two kinds of problem in the tiered logs that this broker leads: gaps in their offsets, and remote
-        segments that are not part of the log. The gaps in `other_gaps` are reported too.
+        segments that are not part of the log.
 
-        It also drops the cached results for logs that are stopped or no longer tiered.
+        `other_gaps` holds messages about further gaps, which the caller has found (abandoned_records.py). These
+        messages are added to the report.
+
+        This method also drops the cached results for logs that are stopped or no longer tiered.
         """
         self._inspections = {
             replica: found

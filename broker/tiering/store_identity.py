@@ -5,8 +5,8 @@ the remembered one, the broker accepts the store only in these cases:
 
 - The store has the newest segment that the remote log metadata lists. If the broker remembers no id, any segment from a
   small sample is enough.
-- The metadata lists no segments, so there are none to look for. If the broker remembers an id, the store must also have
-  an id, although it may be a different one.
+- The metadata lists no segments, and the store has an id.
+- The metadata lists no segments, and the broker remembers no id.
 - The operator has accepted the store with `barnabas.tiered.accept.store`. That setting names one specific store, so it
   can safely stay set.
 

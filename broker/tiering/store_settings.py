@@ -1,8 +1,10 @@
 """Turns `barnabas.tiered.url` and Aiven's `rsm.config.*` keys into a store location, a format and cache limits.
 
 Incomplete credentials, such as a key id without a secret key, are an error. An AWS credentials file is read again every
-10 seconds. The credentials may lack the permission to list the S3 bucket. S3 then reports a missing object as "access
-denied" instead of "not found".
+10 seconds.
+
+If the credentials do not allow listing the S3 bucket, S3 reports a missing object as "access denied" instead of "not
+found".
 """
 
 from __future__ import annotations
@@ -95,8 +97,10 @@ def store_settings(config: NodeConfig) -> StoreSettings:
 def _block_bytes(cache_bytes: int) -> int:
     """Returns the block size for a cache of `cache_bytes` bytes.
 
-    A small cache gets smaller blocks, so that it can hold several. But each block costs one request to the store. So a
-    cache that is too small to be of any use gets the largest blocks, which need the fewest requests.
+    The blocks are made small enough for `_BLOCKS_MIN` of them to fit in the cache.
+
+    The exception is a cache below `_CACHE_BYTES_MIN`, which is too small to be useful. The result is then the largest
+    block size, because each block costs one request to the store.
     """
     return _BLOCK_BYTES_MAX if cache_bytes < _CACHE_BYTES_MIN else min(_BLOCK_BYTES_MAX, cache_bytes // _BLOCKS_MIN)
 

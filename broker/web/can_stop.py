@@ -3,7 +3,7 @@
     /can-stop       200 if this node can stop, otherwise 503 and the reasons (`client/availability/stop_check.py`)
         nodes=1,2                       asks about these nodes together instead
         allow-single-replica            accepts the downtime of partitions with one replica
-        allow-min-isr-equals-replicas   accepts that partitions which need all their replicas reject writes
+        allow-min-isr-equals-replicas   accepts failed writes to partitions that need all their replicas in sync
     /identity       JSON with the node's id, cluster id and host names, and whether it is stopping or intends to
     /stop-intent    records that this node intends to stop, and returns the same JSON as /identity
         seconds=N                       how long the intent lasts; 0 withdraws it
@@ -17,8 +17,8 @@ stop. So `ops/helm/barnabas/files/pre_stop.py` takes three steps:
 
 If two nodes do this at the same time, at least one of them sees the other's intent. An intent has no other effect.
 
-To run the check, the node's own principal needs the Describe permission on the cluster. A dedicated controller has no
-credentials for brokers. So it can answer for a broker only if the brokers have a PLAINTEXT listener.
+The node that runs the check needs the Describe permission on the cluster. The check also asks brokers about their
+disks. A dedicated controller has no credentials for brokers, so it can ask only brokers with a PLAINTEXT listener.
 """
 
 from __future__ import annotations

@@ -2,8 +2,10 @@
 
 h11 parses the requests, and is imported off the event loop on the first connection. An untrusted client is limited:
 
-    connections        CONNECTIONS_MAX; one more evicts the longest idle connection, or is closed itself
-    a request          HEAD_BYTES_MAX, no body, complete within REQUEST_S of connecting or of the previous response
+    connections        at most CONNECTIONS_MAX. At the limit, a new connection replaces the one that has been idle
+                       longest. If no connection is idle, the new connection is closed.
+    a request          at most HEAD_BYTES_MAX, and no body. The first request must be complete within REQUEST_S of
+                       connecting, and a later request within REQUEST_S of its first byte.
     a response         must be read within RESPONSE_S
     malformed input    gets a 4xx status and closes the connection
 

@@ -136,8 +136,9 @@ class LivenessMonitor:
     def observe(self, quorum: DescribeQuorumResponse.PartitionData, expected: Collection[int] = ()) -> Liveness | None:
         """Processes one DescribeQuorum response, and returns which nodes are running.
 
-        Returns None while it is too early to tell for some voter or some node in `expected`. The caller must then call
-        again with a newer response.
+        The monitor needs time to see the voters catch up, and to see the nodes in `expected` fetch metadata. While it
+        is still waiting for any of these nodes, the result is None. The caller must then call again with a newer
+        response.
         """
         voters = frozenset(each.replica_id for each in quorum.current_voters)
         observers = frozenset(each.replica_id for each in quorum.observers)

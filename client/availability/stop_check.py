@@ -59,7 +59,8 @@ class ClusterSource(QuorumSource, Protocol):
     async def directories(self, brokers: Set[int]) -> Mapping[int, Sequence[Directory]]:
         """Returns the log directories of the `brokers`, by broker id. Brokers that do not respond are left out.
 
-        The directories need to list their replicas only if the broker has a full or offline directory.
+        If a broker has a full or offline directory, each of its directories must come with its list of replicas. For
+        any other broker, an implementation may leave these lists empty.
         """
         ...
 
@@ -119,9 +120,10 @@ class ClusterState(NamedTuple):
         return "does not respond" if self.brokers[node].is_serving else "starting or stopping"
 
     def _with_disks(self) -> Sequence[PartitionState]:
-        """Returns the partitions with `unwritable` filled in for replicas in a full or offline log directory.
+        """Returns the partitions' states, with disk problems added.
 
-        The ISR may still list such replicas.
+        If a replica is in a full or offline log directory, its broker is listed in the partition's `unwritable` field.
+        The ISR does not reveal these problems, because it may still list such a replica.
         """
         unhealthy = {
             node: own for node, own in self.directories.items() if any(one.is_full or one.error for one in own)
@@ -189,8 +191,9 @@ def _may_be_companion(node: int, silent: int, own: Sequence[Directory], is_compa
 
     This matters although `silent` does not respond. It may only be restarting, and the quorum may still need its vote.
 
-    A broker's log directories normally show which service runs it, but `silent` cannot be asked for them. So this
-    function guesses from two clues: the node ids, and `node`'s own log directories (`own`).
+    Two nodes of one service are recognized by their node ids, and by the folder names of one node's log directories.
+    `silent` cannot be asked for its directories. So this function uses those of `node` (`own`), and the result is only
+    a guess.
     """
     return is_companion(silent, node, [each.path for each in own] or [folder_of(".", node)])
 

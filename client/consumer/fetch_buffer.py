@@ -23,10 +23,10 @@ T = TypeVar("T")
 RECORDS_MAX: Final = 10_000
 """The most records in one poll, however small they are."""
 OVERHEAD_BYTES: Final = 2 << 20
-"""How far the fetched bytes may exceed a poll's size limit before the poll stops collecting records.
+"""The allowance in one poll for fetched bytes that are not delivered keys or values.
 
-A poll's size limit counts only the keys and values that are delivered. Headers and aborted records do not count, so
-without this extra limit they could take unlimited memory.
+A poll's `max_bytes` limits only the keys and values that are delivered. Other data, such as headers and aborted
+records, could take unlimited memory. So a poll also stops once its fetched batches exceed `max_bytes + OVERHEAD_BYTES`.
 """
 
 

@@ -1,13 +1,15 @@
-"""Credentials and certificates for a registry, from the properties of Confluent's clients.
+"""Reads the credentials and certificates for a schema registry from the properties that Confluent's clients use.
 
     basic.auth.credentials.source     USER_INFO (basic.auth.user.info), SASL_INHERIT (sasl.jaas.config), or URL
     bearer.auth.credentials.source    STATIC_TOKEN (bearer.auth.token), or SASL_OAUTHBEARER_INHERIT
-    schema.registry.ssl.*             the stores, under the names of Kafka's `ssl.*`
+    schema.registry.ssl.*             the key store and the trust store, e.g. schema.registry.ssl.truststore.location
 
-Each key may have the prefix `schema.registry.`. If no `credentials.source` is set, the source is inferred from the
-credentials that are set. Without `schema.registry.ssl.*` the client trusts the system's CAs and those of
-`ssl.truststore.*`. Java's `javax.net.ssl.*` properties are the fallback for a key store or trust store that is not set.
-`http_options.py` has further keys.
+The `basic.*` and `bearer.*` keys may also have the prefix `schema.registry.`. If no `credentials.source` is set, the
+source is inferred from the credentials that are set. `http_options.py` has further keys.
+
+If the registry's key store or trust store is not set, Java's `javax.net.ssl.*` properties supply the missing store.
+Without any trust store, the client trusts the system's CAs. If no `schema.registry.ssl.*` key is set, the client also
+trusts the CAs in the Kafka cluster's trust store (`ssl.truststore.*`).
 """
 
 from __future__ import annotations

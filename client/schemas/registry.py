@@ -2,8 +2,8 @@
 
 Several threads may share a `Registry`. Counterpart: CachedSchemaRegistryClient.
 
-Each call raises RegistryUnavailableError or RegistryRefusedError. Only lookups by id are cached, because the schema of
-an id never changes, whereas everything else can.
+A failed request raises RegistryUnavailableError or RegistryRefusedError. Only lookups by id are cached, because the
+schema of an id never changes, whereas everything else can.
 """
 
 from __future__ import annotations

@@ -61,9 +61,10 @@ def schema_id_in(data: bytes | None) -> int | None:
 
 
 def schema_header(part: str, headers: Headers) -> bytes | None:
-    """Returns the content of the header that identifies a record's key schema or value schema, as `part` selects.
+    """Returns the content of the record header that holds a schema id, or None if there is no such header.
 
-    If there are several such headers, the last one counts, as in Java.
+    `part` is "key" for the key's schema, or "value" for the value's schema. If the header occurs several times, the
+    last one counts, as in Java.
     """
     name = HEADERS[part]
     return next((value for each, value in reversed(headers) if each == name), None) if headers else None

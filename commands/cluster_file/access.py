@@ -30,9 +30,9 @@ _FIRST, _SECOND = sorted(MECHANISMS)
 HALF_CREATED: Final = {_FIRST: MIN_ITERATIONS + 1}
 """The SCRAM credentials of a user whose creation was interrupted, as {mechanism: iteration count}.
 
-By default, a new user gets a credential for each of the two SCRAM mechanisms, and each takes its own request. If a run
-is interrupted between the two requests, the next run must add the second credential. But it must leave a user alone who
-has only one mechanism on purpose. To tell the two cases apart, the first request uses an unusual iteration count.
+By default, a new user gets a credential for each of the two SCRAM mechanisms, in two requests. If a run is interrupted
+between the requests, the next run must add the second credential. But some users have only one credential on purpose,
+and must stay unchanged. So the first request uses an unusual iteration count, which marks the user as half created.
 """
 
 

@@ -38,9 +38,10 @@ class Plan:
     If True, such a change is listed in `withheld` and gets no step.
     """
     existed: frozenset[str] = frozenset()
-    """The digests (hashes) of the cluster file's users, ACLs and schemas that have existed in the cluster before.
+    """Identifies the entries of the cluster file that the cluster has had at some time.
 
-    If the cluster lacks an entry whose digest is in this set, somebody has deleted that entry. See `history.py`.
+    An entry is a user, an ACL or a schema, and the set holds its digest (hash). If the cluster lacks such an entry now,
+    somebody has deleted the entry. See `history.py`.
     """
     missing: set[str] = field(default_factory=set)
     """The digests (hashes) of the cluster file's users, ACLs and schemas that the cluster lacks now."""

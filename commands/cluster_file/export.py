@@ -94,8 +94,9 @@ class Exporter:
     def _has_higher_static_minimum(self) -> bool:
         """Whether some broker's server.properties sets min.insync.replicas above 1.
 
-        The export normally leaves out a cluster-wide min.insync.replicas=1, because a controller stores that default by
-        itself. But if a broker's file has a higher value, the cluster-wide 1 overrides it, and must be exported.
+        A controller stores a cluster-wide min.insync.replicas=1 by default, so the export normally leaves that setting
+        out. But the cluster-wide setting overrides server.properties. If a broker's file has a higher value, the
+        cluster-wide setting makes a difference, and must be exported.
         """
         found = self._describe_brokers(["min.insync.replicas"])
         synonyms = (each for entries in found.values() for entry in entries for each in entry.synonyms)
@@ -197,8 +198,8 @@ class Exporter:
     def _number_references(self) -> None:
         """Adds a `version` number to exported schema references.
 
-        A reference gets one only if the cluster file has several versions of the subject that it refers to.
-        `barnabas apply` needs the numbers to register those versions in order. A reference to version -1 (the latest)
+        A reference needs a number only if the cluster file has several versions of the referenced subject.
+        `barnabas apply` uses the numbers to register those versions in order. A reference to version -1 (the latest)
         gets the highest exported version number.
         """
         for subject, version, content in self._references:

@@ -75,8 +75,9 @@ def _possible_keys(file: str) -> list[str]:
 
     The node does not auto-create these topics while the file is invalid, because their declared settings are unknown.
 
-    A topic is declared as a YAML key. So the guess is every word that begins a line or is followed by a colon. This
-    leaves out a topic that appears only as a value, for example in an ACL.
+    A topic is declared as a YAML key, so this function returns every word that looks like a key. A word looks like a
+    key if it begins a line or is followed by a colon. A topic name that appears only as a YAML value, for example in an
+    ACL, is not returned.
     """
     try:
         with open(file, encoding="utf-8", errors="replace") as source:

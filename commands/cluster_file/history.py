@@ -20,11 +20,12 @@ from typing import Final
 from commands.cluster_file.declarations import Acls, Declarations, Subject, User
 
 DIGESTS_MAX: Final = 3500
-"""The most cluster file entries (users, ACLs and schemas) that get their own digest in a broker's history setting.
+"""The maximum number of cluster file entries (users, ACLs and schemas) with their own digest in a broker's history
+setting.
 
-A digest records that its entry has existed in the cluster. If the file has more entries than this limit, one extra
-digest stands for the rest. It is computed from the whole list of entries, so it stops matching when any entry is
-edited. It is stored only once every entry has existed.
+A digest records that its entry has existed in the cluster. A file with more entries gets one extra digest, which means
+"all entries of this file have existed". The extra digest is stored once that is true. It is computed from all entries,
+so it stops matching when any entry is edited.
 """
 
 

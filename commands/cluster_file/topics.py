@@ -313,13 +313,13 @@ class TopicPlanner:
         return True
 
     def _create_topics(self, names: Sequence[str], defaults: Mapping[str, str]) -> Steps:
-        """Plans to create the topics in `names`, and returns a list with the step that creates them.
+        """Plans to create the topics in `names`. `defaults` has the new cluster-wide topic defaults.
 
-        `defaults` has the new cluster-wide topic defaults. The caller must run the returned step after setting them.
+        Most topics are created after the defaults change. The returned list has one step for these topics, and the
+        caller must schedule that step after the change.
 
-        The cluster may accept a topic under the old defaults, but reject it under the new ones. Such a topic has to be
-        created before the defaults change. So this method adds a step for these topics to the plan immediately, and the
-        returned step leaves them out.
+        Some topics may be valid only under the old defaults, and must be created before the change. This method adds
+        their step to the plan itself.
         """
         new = []
         for name in names:

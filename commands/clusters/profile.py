@@ -43,8 +43,8 @@ _PUBLIC_KEYS: Final = (
 )
 """The suffixes of client property keys whose values are safe to print.
 
-A profile's values are hidden by default, because every key that is not a known broker setting counts as a secret. The
-keys with these suffixes are the exceptions.
+`is_secret` decides which values of a profile are hidden. That function knows only broker settings, and treats most
+client properties as secrets. A property with one of these suffixes is printed anyway.
 """
 
 

@@ -50,8 +50,9 @@ def client_properties(*files: str, servers: str | None = None, of_controllers: b
     """Reads a client's properties from `files` and KAFKA_OPTS. Later files override earlier ones, and all files
     override KAFKA_OPTS.
 
-    A file may also be a node's server.properties. The function then finds the node's listener for the addresses in
-    `servers`, and derives the client's properties from that listener's settings.
+    A file may also be a node's server.properties. The client then gets the security settings of one of the node's
+    listeners. Normally this is the listener whose port appears in `servers`. With `of_controllers`, it is the
+    controller listener.
     """
     from config.java_options import client_java_options
 

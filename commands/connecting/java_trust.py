@@ -64,8 +64,14 @@ def java_trust_settings(library: ModuleType, trusted: Iterable[str]) -> dict[str
 def _make_verify_callback(trusted: frozenset[bytes]) -> Callable[..., int]:
     """Returns a callback that accepts a broker's certificate chain if it contains one of the `trusted` certificates.
 
-    OpenSSL first calls the callback for each error in the chain. Then OpenSSL walks from the CA down to the broker's
-    certificate. OpenSSL verifies each signature, and calls the callback once per certificate.
+    The callback sees one certificate at a time. OpenSSL calls it in two phases:
+
+    - First, once for each error in the chain. If OpenSSL does not trust the chain, the callback remembers that.
+    - Then, once for each certificate, from the CA down to the broker's certificate. OpenSSL verifies the signatures in
+      this phase.
+
+    If OpenSSL does not trust the chain and none of the certificates is in `trusted`, the callback rejects the broker's
+    certificate.
     """
     unknown: set[int] = set()
     """The ids of the threads that are verifying a certificate chain, and have not yet found a trusted certificate in

@@ -1,4 +1,4 @@
-"""Stores profiles. A profile is a properties file of a Kafka client, which only its owner can read.
+"""Stores profiles. A profile is a file with Kafka client properties. Only the file's owner can read it.
 
 $XDG_CONFIG_HOME/barnabas/profiles/NAME.properties
 $XDG_CONFIG_HOME/barnabas/current-profile           the name that `barnabas profile use` has chosen

@@ -7,13 +7,13 @@ Releases are installed side by side, and one link selects the current one.
 
 - micromamba builds the runtime, and `tar` unpacks it. The shell script at the start of the package is our own, because
   it must check glibc and the free space first, and unpack on the file system of the installation.
-- The target release performs the switch: the new release runs an upgrade, and the previous release runs a rollback. So
-  a rollback works even if the new release is broken. Only the new release knows what an older one cannot handle, so it
-  writes those checks into the rollback script (`downgrade_checks.py`).
+- An upgrade runs the code of the new release, and a rollback runs the code of the previous release. So a rollback works
+  even if the new release is broken. But only the new release knows what an older release cannot handle. So the new
+  release writes checks for that into the rollback script (`downgrade_checks.py`).
 - Links and files change while the old node still runs, and then systemd restarts it. So an interruption never leaves
   the node stopped.
-- An upgrade records which keys it changes in the files from `init`. A rollback undoes only those, and so keeps all
-  later edits.
+- An upgrade may edit the configuration files that `barnabas init` generated, and records which keys it changes. A
+  rollback restores only those keys, and so keeps all later edits.
 
 Other releases depend on the layout in `releases.py`, the fields of `rules.Upgrade`, and the command lines in `main.py`
 and `downgrade_checks.py`.

@@ -9,8 +9,8 @@ settings by searching the text of the configuration files.
 The file runs in two situations:
 
 - The user runs the script `barnabas-rollback`, which contains this file's source.
-- The user installs an older package. Its installer runs the copy of this file that the installed release has under the
-  name `CHECKS_FILE`.
+- The user installs an older package over this release. The older installer looks for `CHECKS_FILE` in this release's
+  folder, and runs it. `CHECKS_FILE` is a copy of this file.
 
 Other releases depend on that file name, on the command line and on the exit code.
 """
@@ -44,9 +44,10 @@ _SIZE_MAX: Final = 1 << 20
 
 
 def check(prefix: Path, *, warns_of_levels: bool) -> None:
-    """Exits with an error message if the release installed in `prefix` cannot safely be downgraded.
+    """Exits with an error message if it is unsafe to replace the release in `prefix` with an older release.
 
-    The target of the downgrade is the older release whose Python is running this function.
+    Run this with the Python interpreter of the older release. The function imports that release's modules to find out
+    which features the release supports.
     """
     units = _find_units(prefix)
     if not _reads_encrypted_backup():

@@ -2,11 +2,14 @@
 repeatable.
 
     releases/NAME/          a package's files
-    releases/venv/          the way back to a virtual environment
-    current                 a link to one of them
+    releases/venv/          a release that links to the virtual environment used before an upgrade
+    current                 a link to the active release
     bin/barnabas            a link through `current`, or a virtual environment's own script
-    bin/barnabas-rollback   a script with the new release's checks, which needs only the previous release
-    upgrade.json            the last upgrade
+    bin/barnabas-rollback   a script that returns to the previous release
+    upgrade.json            a description of the last upgrade
+
+The rollback script has its own copy of the new release's downgrade checks. So the script works even if the new release
+is broken.
 
 The installation folder may itself be a virtual environment. In that case, `bin/barnabas` is the only file of the
 environment that is replaced.
@@ -38,10 +41,10 @@ LINK_FOLDER: Final = Path("/usr/local/bin")
 VENV_MARKER: Final = "pyvenv.cfg"
 EXECUTABLE: Final = 0o755
 _FIRST_WITH_LEVEL_WARNING: Final = "0.6.0"
-"""The first release whose installer prints a warning, during a rollback, that feature levels were not checked.
+"""The first release whose installer can print the warning that a rollback has not checked the feature levels.
 
-A rollback runs the installer of the release that it returns to. If that release is older than this version, the
-rollback script has to print the warning instead.
+A rollback runs the installer of the release that it returns to. An older installer lacks this warning, so the rollback
+script has to print the warning instead.
 """
 _TEMPORARY: Final = ".barnabas-temporary"
 """The name of the installer's temporary folder. Only the process that holds the installation's lock uses the folder.
@@ -113,8 +116,10 @@ class Releases:
         self._publish(temporary, release)
 
     def store_environment(self, environment: Path, code: Path) -> None:
-        """Saves a link to the virtual environment from which Barnabas ran before the upgrade, as a release named
-        `venv`. A rollback can then return to that environment.
+        """Creates a release named `venv`, so that a rollback can return to a virtual environment.
+
+        `environment` is the virtual environment from which Barnabas ran before the upgrade. The release has a link to
+        that environment.
 
         A rollback runs the installer of the release that it returns to. But the Barnabas in the environment may be too
         old to have an installer. So the current installer is copied from the folder `code` into the `venv` release.

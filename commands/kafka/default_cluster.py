@@ -1,7 +1,8 @@
 """Adds the default cluster's connection options to a Kafka tool's command line, if the user gave no such options. The
 default cluster is the one that other `barnabas` commands would use.
 
-Apache Kafka rejects a command line without connection options, so this changes nothing for existing scripts.
+Scripts written for Apache Kafka are not affected. They already pass connection options, because Kafka's tools require
+them.
 """
 
 from __future__ import annotations

@@ -195,7 +195,8 @@ class GroupTool(NamedTuple):
 def chosen(text: str | None, known: Sequence[str], what: str, which: str) -> list[str]:
     """Parses a comma-separated list of names, each of which must be in `known`. Case is ignored.
 
-    Raises UsageError for any other name, with the text `Invalid {what} ... Valid {which} are: ...`.
+    Raises UsageError for any other name. `what` and `which` are words for the error message. With "state list" and
+    "states", the message is `Invalid state list 'x'. Valid states are: ...`.
     """
     if text is None:
         return []

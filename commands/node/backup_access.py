@@ -53,13 +53,14 @@ def find_secret(location: StoreLocation, key_file: Path | None, config: NodeConf
 
 
 def _find_own_secret(location: StoreLocation) -> BackupSecret | None:
-    """Returns the secret for opening the backup at `location`, from this machine's cluster key file.
+    """Returns the backup secret from this machine's cluster key file, if the backup at `location` needs a secret.
 
-    Returns None if the file has no secret.
+    The key file may hold a secret, together with the URL of the backup that this secret encrypts.
 
-    The key file holds a secret and the URL of the backup that the secret belongs to. A backup at any other URL may be
-    unencrypted. So if `location` is another URL, the function first tries to open `location` without a secret, and
-    returns None if that works.
+    - If the file has no secret, the result is None.
+    - If `location` is the URL in the file, the result is the secret.
+    - Any other backup may or may not be encrypted. The function tries to open that backup without a secret, and returns
+      the secret only if the backup turns out to need one.
     """
     from restore.store_access import open_retrying_backup
     from storage.backup.secret_check import BackupSecretError, check_secret

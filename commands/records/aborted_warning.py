@@ -74,11 +74,11 @@ class GroupAbortedWarning(AbortedWarning):
     The warning is needed if any printed record belongs to a transaction. librdkafka does not reveal that. So this class
     fetches a few offsets again with read_committed, and looks for a transaction in the responses.
 
-    A transaction ends with a marker, which takes an offset but is never printed. There are two cases:
+    A transaction ends with a marker, which takes an offset but is never printed. So two kinds of fetches find every
+    transaction:
 
-    - The marker lies between two printed records, and leaves a gap in the printed offsets. So the class fetches at each
-      gap.
-    - The transaction is still open at the last printed offset. So the class fetches at that offset too.
+    - A fetch at each gap in the printed offsets finds the transactions that ended between two printed records.
+    - A fetch at the last printed offset finds the transactions that had not ended by that offset.
     """
 
     def __init__(self, client: Client) -> None:

@@ -33,8 +33,9 @@ class Bounds(NamedTuple):
     offsets: Mapping[TopicPartition, int] = {}
     """The offset at which reading stops in each partition. The record at that offset is not printed."""
     is_end_enough: bool = False
-    """Whether to stop reading a partition at the end of its log, even if its end offset in `offsets` has not been
-    reached.
+    """Whether to stop reading a partition as soon as the consumer finds no more records there.
+
+    If False, the consumer waits for new records until it reaches the partition's offset in `offsets`.
     """
     unstable: Collection[TopicPartition] = ()
     """The partitions that have an open transaction before their end offset. A read_committed consumer stops at that

@@ -33,10 +33,9 @@ class ChangeDetector:
         self._parser = CellParser(lambda _: (), ",", decimal_mark=".")
         self._warned: set[str] = set()
         self._common_fields: dict[int, tuple[FieldType | None, set[str]]] = {}
-        """For each schema seen so far, a pair: the schema's parsed type, and the names of the fields that every record
-        with this schema had.
+        """Tracks, for each schema seen so far, which fields were present in all of its records.
 
-        The dictionary's key is `id()` of the parsed type.
+        Maps `id()` of the schema's parsed type to (the parsed type, the names of those fields).
         """
         self._has_tombstones = self._has_empty_values = False
 
@@ -66,7 +65,7 @@ class ChangeDetector:
                 self._check_cell(name, bytes(fields[name]), cells[name], type_)
 
     def check_missing_fields(self, columns: Collection[str]) -> None:
-        """Warns if `produce` would give a value to a field that a record did not have.
+        """Warns if a field that is missing from a record would get a value when `produce` reads the CSV back.
 
         A missing field is printed as an empty cell, which `produce` may read back as null or as an empty string.
         `columns` names the fields to check.

@@ -45,11 +45,12 @@ class PartEncoder(NamedTuple):
             raise ClientError(str(error)) from None
 
     def find_changed_branch(self, origin: str) -> tuple[str, str] | None:
-        """Checks whether copying records from the topic `origin` could move a value to another branch of a union.
+        """Checks whether a union value could end up in the wrong branch when records are copied from the topic
+        `origin`.
 
-        That can happen if this encoder's schema differs from the schema that the records were written with. The
-        writer's schema is unknown, so the method tries every version of two subjects: the subject of `origin`, and this
-        encoder's subject.
+        A copy decodes each record with the writer's schema, and encodes it again with this encoder's schema. If the
+        schemas differ, the value may now fit another branch better. The writer's schema is unknown, so the method tries
+        every schema version in the subject of `origin` and in this encoder's subject.
 
         Returns the names of the old and the new branch, or None if no such case is found.
         """

@@ -46,10 +46,10 @@ class BackwardSearch:
         self.has_gaps = False
         self._missing = self._step = wanted
         self._parts: list[tuple[Sequence[int], bool]] = [(log, wanted >= len(log))]
-        """The offsets before `start`, split into (offsets, is_known) pairs in ascending order.
+        """The part of the log that the search has not counted yet, as a list of pieces in offset order.
 
-        If `is_known` is True, each of the offsets is known to hold a record. If it is False, the offsets have not been
-        fetched yet.
+        Each piece is a pair (offsets, is_known). If `is_known` is True, each of the offsets counts as one record. If it
+        is False, the offsets must be fetched to find out which of them hold records.
         """
         self._count_known()
 

@@ -73,8 +73,8 @@ class ShareReadLoop(ReadLoop):
         """Returns the next records from the share group, or None if there are none.
 
         If `timeout_s` is zero, the method returns only records that it has already fetched. Otherwise it may fetch,
-        which acquires new records from the group. `ReadLoop` flushes its output before each call with a nonzero
-        timeout.
+        which acquires new records from the group. Before such a call, `ReadLoop` writes the earlier records to the
+        output and acknowledges them.
         """
         if not self._found and timeout_s:
             left = RECORDS_MAX if self._maximum is None else self._maximum - self.count

@@ -179,10 +179,9 @@ class SchemaCopy:
         """Returns the settings to change in the destination registry, by subject or context. The key None stands for
         the default context.
 
-        Each context of a registry has default settings for its subjects. These defaults are normally copied to the
-        destination's context of the same name. But that context may also hold subjects that the source lacks, and new
-        defaults would affect those subjects too. In that case the context's defaults are left unchanged, and the
-        source's defaults are set on each copied subject instead.
+        A context is a namespace for subjects, and has default settings for them. Normally these defaults are copied
+        from the source registry. But the destination may have additional subjects in the same context, and their
+        settings must not change. In that case, the source's defaults are set on each copied subject instead.
         """
         source = self.source.registry
         destination = self._destination.registry

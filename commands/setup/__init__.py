@@ -12,12 +12,15 @@ command again finishes it.
 The other design rules:
 
 - Only `init` creates a cluster, and always with a new CA. So if a script repeats `init` on a rebuilt machine, no
-  existing client or node trusts the new cluster. A node from `init` never formats its own disk (`barnabas.cluster.id`).
+  existing client or node trusts the new cluster.
+- The generated setting `barnabas.cluster.id` keeps a node from formatting an empty disk at startup. Otherwise a node
+  that has lost its disk would create a new, empty cluster, and clients would still trust the node's certificate.
 - Users' edits are kept. A command generates each file twice, once for the old state and once for the new. It changes
   only the keys that differ between the two. A file's header lets a later release update the defaults that were not
   edited.
-- `cluster.key` does not show which key a host is using, because users may overwrite it with an older or newer key. So a
-  command reads the old state from the node's files, and from a hidden copy of the key (`host_keys.py`).
+- Users may overwrite the file `cluster.key` with an older or newer cluster key. So the file may differ from the key
+  that the host was set up with. A command reads the old state from the node's files instead, and from a hidden copy of
+  the key (`host_keys.py`).
 - The backup's URL and secret always change together. If copies of the cluster key disagree about them, the values that
   the running nodes use win (`rules/backups.py`).
 - A new or restored node gets its settings from the cluster, because settings in a saved key would go out of date.

@@ -29,9 +29,9 @@ FIRST_POINT_S: Final = 60.0
 def check_same_history(setup: NodeSetup, latest: PointHeader) -> None:
     """Raises SetupError unless this cluster may write to the existing backup whose newest backup point is `latest`.
 
-    Each restore gives the cluster a new generation id, and each backup point records the generation that wrote it.
-    Brokers are fenced from writing to the backup of another generation. So `latest` must be from the cluster's own
-    generation, unless the user has explicitly told the cluster to take over that other generation's backup.
+    A cluster gets a new generation id each time it is restored. Each backup point records the generation id of the
+    cluster that wrote the point. The cluster may write to the backup in two cases: `latest` has the cluster's current
+    generation id, or the user has put the generation id of `latest` in the TAKE_OVER setting.
     """
     settings = read_stored_settings(setup.node) or {}
     if latest.generation not in (settings.get(GENERATION) or setup.key.cluster_id, settings.get(TAKE_OVER)):
@@ -45,9 +45,10 @@ def check_same_history(setup: NodeSetup, latest: PointHeader) -> None:
 def check_agreement(setup: NodeSetup, cluster: Membership, known: Sequence[ClusterKey]) -> bool:
     """Returns whether all other nodes are running, and use the same backup URL and secret as this host.
 
-    If they do, the function also corrects the "backup has moved" markers in the object stores. The backup that all
-    nodes use is the current one, so it must not have a marker. It may still have one, for example after an interrupted
-    move to another URL. The function then removes that marker, and marks the cluster's former backups as moved.
+    If they do, the function also finishes an incomplete move of the backup. When a backup moves to a new URL, the old
+    URL gets a "backup has moved" marker. A marker at the current URL is wrong, and may be left from an interrupted
+    move. If the function finds such a marker, it marks the cluster's former backups as moved, and removes the wrong
+    marker.
     """
     installation, key = setup.installation, setup.key
     others = [each for each in cluster.members.values() if each.id % NODE_IDS_APART != setup.node.id]

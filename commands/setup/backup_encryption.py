@@ -32,11 +32,10 @@ def apply_option(
     options: argparse.Namespace,
     given: GivenSecret | None = None,
 ) -> ClusterKey:
-    """Applies --encrypt-backup: returns a copy of the cluster key that has a secret for encrypting the backup. Without
-    that option, returns `key` unchanged.
+    """Applies --encrypt-backup: adds a backup encryption secret to the cluster key, and returns the new key.
 
-    If the backup is already encrypted, the key keeps its secret. Otherwise the key gets the secret that the user
-    supplied (`given`), or a new random one.
+    The secret is random, unless the user has supplied one (`given`). Returns `key` unchanged without the option, or if
+    the backup is already encrypted.
     """
     if not options.encrypt_backup:
         return key
@@ -65,8 +64,8 @@ def apply_option(
 def check_change(setup: NodeSetup, old_key: ClusterKey) -> None:
     """Checks that the cluster can switch from the backup secret in `old_key` to the secret in `setup.key`.
 
-    If an existing secret is replaced, the plan asks for confirmation. If the backup was unencrypted so far, all nodes
-    must support encryption, or SetupError is raised.
+    The user must confirm the replacement of an existing secret, so this function adds a question to `setup.plan`. If
+    `old_key` has no secret, the switch turns encryption on. SetupError is then raised unless all nodes can encrypt.
     """
     if setup.key.backup_secret == old_key.backup_secret:
         return

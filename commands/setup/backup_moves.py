@@ -7,10 +7,10 @@ records from the old backup. To prevent this, the old backup gets a marker: a fi
 The current backup has no marker. Only the setup commands write markers. So restoring a backup read-only, or into a fork
 (a separate copy of the cluster), does not mark the backup as moved.
 
-A marker is normally encrypted with the secret of the old backup. If that secret is unavailable, for example after an
-earlier backup was restored, the marker is written unencrypted. Without the secret, the command cannot tell whether
-another cluster uses the old URL by now. So an unencrypted marker has the cluster id on a second line, and other
-clusters ignore the marker.
+A marker is normally encrypted with the old backup's secret. The command may lack that secret, for example after the
+cluster was restored from an earlier backup. The command then writes the marker unencrypted. Without the secret, it also
+cannot check whether the old URL now holds another cluster's backup. So an unencrypted marker has this cluster's id on a
+second line, and other clusters ignore the marker.
 """
 
 from __future__ import annotations
@@ -88,11 +88,10 @@ def check_not_moved(installation: Installation, key: ClusterKey, known: Sequence
 
 
 def list_left_backups(installation: Installation, key: ClusterKey, known: Sequence[ClusterKey]) -> list[ClusterKey]:
-    """Returns a cluster key for each backup URL that the cluster used in the past. The current URL, which is in `key`,
-    is left out.
+    """Returns the cluster's former backups, each as a cluster key with that backup's URL.
 
-    The URLs come from the `known` keys, and from following the "backup has moved" markers in the object stores at those
-    URLs.
+    The search starts at the backup URLs in `key` and `known`, and follows any "backup has moved" markers from there.
+    The current backup, whose URL is in `key`, is left out.
     """
     named = {each.backup_url: each for each in (*known, key) if each.backup_url}
     later = {each.backup_url: each for start in named.values() for each in follow_markers(installation, start, known)}

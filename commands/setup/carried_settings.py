@@ -136,7 +136,10 @@ class SettingsPlanner:
     def _apply(self, settings: ClusterSettings) -> tuple[ClusterSettings, dict[str, str]]:
         """Applies the `--settings` file on top of `settings`. Raises SetupError if the result is invalid.
 
-        Returns the keys to change in server.properties, and all settings that the file will then have.
+        Returns a pair:
+
+        - The keys to set in server.properties, with their values. A value of None removes a key.
+        - All settings that server.properties will have afterwards.
         """
         before = self._present or self._generated
         given, warnings = self._select_given(settings)

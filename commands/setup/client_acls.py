@@ -53,9 +53,10 @@ class RequestedAccess(NamedTuple):
     False if that prefix is already in use.
     """
     updates_folder: bool = False
-    """Whether `--update-settings` is updating a client's settings folder that an older release wrote.
+    """Whether `--update-settings` is updating a client's settings folder from an older release.
 
-    Older releases gave a client no ACL for its dead letter topics, so the update may add that ACL.
+    Such a folder shows that an older release set up the client. Older releases gave a client no ACL for its dead letter
+    topics, so the update may add that ACL.
     """
 
 
@@ -92,10 +93,10 @@ def choose_rules(name: str, present: Set[Rule], requested: RequestedAccess, *, i
 def find_schema_denials(acls: Mapping[Pattern, Iterable[Entry]], name: str, rules: Set[Rule]) -> dict[str, set[Rule]]:
     """Returns the deny ACLs that keep the user `name` from registering schemas.
 
-    The ACLs are grouped by the user that they name, which is either `name` or the wildcard `*`. The result has no empty
-    groups.
+    The result has up to two keys: `name` for the user's own ACLs, and `*` for the ACLs that apply to all users. A key
+    without deny ACLs is left out.
 
-    `rules` are the ACLs of the user `name`. The wildcard's ACLs are looked up in `acls`.
+    The user's own ACLs are taken from `rules`. The ACLs for `*` are taken from `acls`.
     """
     by_user = {name: rules, WILDCARD: find_rules(acls, WILDCARD)}
     return {user: found for user, own in by_user.items() if (found := set(filter(_denies_registering, own)))}

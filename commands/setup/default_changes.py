@@ -116,9 +116,9 @@ def read_header(text: str) -> str:
 def update_header(text: str) -> str:
     """Returns a generated file's text with its header comment replaced by this release's header.
 
-    The header records how many rows of `DEFAULT_CHANGES` have been processed for the file. A newer release may already
-    have recorded more rows than this release knows. The text is then returned unchanged. If the count were lowered, the
-    next upgrade would apply the newer rows a second time.
+    The header counts the rows of `DEFAULT_CHANGES` that have been processed for the file. This count must never
+    decrease, or the next upgrade would apply some rows a second time. So if a newer release has written a higher count,
+    the text is returned unchanged.
     """
     return text if read_revision(text) > len(DEFAULT_CHANGES) else set_header(text, format_header())
 

@@ -26,8 +26,8 @@ _SHOWN_KEYS: Final = re.compile(
 )
 """Matches keys whose values are safe to print when a setup command shows its planned file changes.
 
-The pattern is not used for systemd units, whose values are always printed. Nor is it used for known broker settings,
-which are printed unless they are secret.
+Two kinds of values are printed even if their key does not match: values in systemd units, and values of known broker
+settings. But a broker setting that is marked as secret never has its value printed.
 """
 _ADVICE: Final = "Keep this line. You may edit the others: commands change only the keys in their plan."
 

@@ -34,7 +34,8 @@ CONNECT_S: Final = 5.0
 
 
 def open_installation(folder: str | None) -> Installation:
-    """Returns the `Installation` that has the paths of this host's node, after locking it against other commands.
+    """Returns this host's `Installation`, which has the paths of the node's files. The installation is locked, so that
+    no other command can change it at the same time.
 
     Raises SetupError if this process may not change the node's files.
     """

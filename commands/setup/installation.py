@@ -99,8 +99,8 @@ class Installation:
     def read_key_in_use(self) -> ClusterKey:
         """Returns the cluster key to use for connecting to the local node.
 
-        This is normally the key in cluster.key. If the node does not trust that key's CA, the key from which the node's
-        files were generated is preferred.
+        This is normally the key in the file cluster.key. But the node may not trust that key's CA. In that case, this
+        method returns the key that the node's files were generated from, if that key is known.
         """
         key = read_key(self.key)
         return key if self.trusts(key) else self.read_applied_key() or key

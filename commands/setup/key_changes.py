@@ -73,9 +73,11 @@ def choose_node_variables(
 def find_unapplied_variables(installation: Installation, old: ClusterKey, key: ClusterKey) -> list[str]:
     """Returns a warning for each variable of the cluster key that is missing or different in node.env or watch.env.
 
-    This is for a host that has no record of the cluster key from which these two files were generated. On such a host,
-    a difference has two possible causes: the user has edited the variable, or has overwritten cluster.key with another
-    key. The command cannot tell which value is wanted, so it warns and leaves the variable as it is.
+    Variables that change between the keys `old` and `key` are not checked.
+
+    This is for a host that does not know from which cluster key the two files were generated. The user may have edited
+    the variable, or may have replaced cluster.key with another key. The command cannot tell which value the user wants,
+    so it only warns.
     """
     files = [(installation.watch_variables, old.watch_variables, key.watch_variables)]
     if old.backup == key.backup:

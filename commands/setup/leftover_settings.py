@@ -33,9 +33,10 @@ _ALL: Final = "*"
 def plan_removal(setup: NodeSetup, directories: LogDirectories, *, is_new_member: bool = False) -> None:
     """Plans to remove the dynamic settings that this node would inherit from an earlier node or disk.
 
-    For a new node with no formatted disk, all dynamic settings that the cluster has for its id are removed. On any
-    other node, only the cordons of the disks that the plan will format are removed. (A cordon keeps new replicas off a
-    log directory.)
+    A new node with no formatted disk loses all dynamic settings that the cluster has stored for its id.
+
+    On any other node, only cordons are removed. A cordon is a setting that keeps new replicas off a log directory. It
+    is removed only from the directories that the plan will format.
 
     Call this after adding the plan step that starts the node.
     """

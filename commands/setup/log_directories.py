@@ -29,10 +29,10 @@ class LogDirectories(NamedTuple):
 
 
 def list_directories(installation: Installation, node: NodeSpec) -> list[Path]:
-    """Returns the node's log directories, beginning with the metadata directory.
+    """Returns the node's metadata directory, followed by its other log directories.
 
-    The first item is always `node.data`. If server.properties names a different metadata directory, `node.data`
-    replaces that directory in the list.
+    The metadata directory is always taken from `node.data`, even if server.properties names a different one. The other
+    log directories come from server.properties.
     """
     if not installation.is_set_up:
         return [node.data]

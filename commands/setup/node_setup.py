@@ -108,7 +108,8 @@ class PlannedFiles(NamedTuple):
 class NodeSetup:
     """Plans and runs the steps that bring a host's node to the state that `node` and `key` describe.
 
-    The object never changes. Each `plan_` method runs its checks, and adds steps to `plan`.
+    Each `plan_` method runs its checks, and adds steps to `plan`. The object's attributes are never reassigned; a
+    method such as `with_key` returns a new object instead.
     """
 
     def __init__(self, plan: Plan, installation: Installation, node: NodeSpec, key: ClusterKey) -> None:
@@ -323,11 +324,15 @@ class NodeSetup:
     def plan_start(self, files: PlannedFiles, *, has_new_data: bool) -> None:
         """Adds the plan step that gets the node running:
 
-        - A stopped node is started. Set `has_new_data` if an earlier step will stop the node to fill its directories
-          (`plan_new_data`).
-        - A running node is restarted if its files have changed. The restart waits until the node can stop without an
-          outage. It does not wait if the quorum needs this node, because an outage is then unavoidable.
+        - A stopped node is started.
+        - A running node is restarted if the changes to its files require a restart.
         - Any other running node is only checked for readiness.
+
+        A restart waits until the node can stop without an outage. The exception is a voter in a quorum of fewer than
+        three voters. Its restart always causes an outage, so there is nothing to wait for.
+
+        Set `has_new_data` if the plan has a step from `plan_new_data`. That step stops the node, so the node counts as
+        stopped here.
         """
         if has_new_data or not self.was_running:
             self.plan.add(f"Start node {self.node.id}", self.start_and_wait)

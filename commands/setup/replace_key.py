@@ -142,11 +142,11 @@ def _plan_client_folders(
 def _end_tokens(setup: NodeSetup, missing: list[str]) -> None:
     """Revokes all delegation tokens during `replace-key`.
 
-    The controller removes every token when a super user's password is stored. So the function stores the built-in
-    users' passwords again.
+    The function stores the built-in users' passwords again, for the sake of a side effect: storing a super user's
+    password makes the controller remove all tokens.
 
-    `missing` lists the controllers that do not accept the new cluster key yet. If the list is not empty, the function
-    does nothing. Until every node has restarted with the new key, anyone with the old key could just create new tokens.
+    `missing` lists the controllers that do not accept the new cluster key yet. If there are any, the function does
+    nothing. Revoking would be useless at that time, because anyone with the old key could still create new tokens.
     """
     if not missing:
         with setup.connect() as client:

@@ -99,8 +99,8 @@ def choose_point(
 ) -> PointHeader | None:
     """Returns the header of the backup point to restore, or None if an interrupted run has already restored the data.
 
-    The cluster to restore must be gone. Raises SetupError if one of its nodes still responds at an address from the
-    cluster key `saved`.
+    Raises SetupError if a node of the original cluster still responds, because a restore would then split the cluster.
+    The nodes' addresses come from the cluster key `saved`.
     """
     has_begun = (data / RESTORE_IN_PROGRESS).exists()
     if not has_begun:

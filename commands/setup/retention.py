@@ -38,10 +38,11 @@ def _store_retention(setup: NodeSetup, value: str) -> None:
 def describe_hold(setup: NodeSetup) -> list[str]:
     """Returns a warning for the command's summary if retention is on hold on the node, and otherwise no lines.
 
-    If a node has data whose former retention settings are unknown, the setup command puts retention on hold: it sets an
-    unlimited default retention time in server.properties. The user can end the hold with a dynamic, cluster-wide
-    retention setting, which leaves that file unchanged. So this function asks the running node instead of reading the
-    file.
+    "On hold" means that server.properties sets an unlimited default retention time. The setup command writes that
+    setting if a node has data whose former retention settings are unknown.
+
+    This function asks the running node, because the file does not show whether the hold is still in effect. The user
+    may have overridden the file with a dynamic, cluster-wide retention setting.
     """
     with setup.connect() as client:
         if not is_held(read_broker_settings(client, setup.node.id)):

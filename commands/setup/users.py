@@ -25,11 +25,11 @@ from protocol.sasl.scram import SCRAM_SHA_512
 _SERIALS: Final = range(1, 800)
 """The possible serial numbers of a cluster key. The serial number grows with each `replace-key`.
 
-The setup commands store the serial number in the cluster. To do so, they set the built-in users' SCRAM iteration count
-to GENERATED_ITERATIONS plus the serial number.
+The setup commands store the serial number in the built-in users' SCRAM iteration count. The count is
+GENERATED_ITERATIONS (4127) plus the serial number, so 4129 means serial number 2.
 
-If an administrator changes a built-in user's password by hand, the count is typically 5000 or 8192. That count would
-mean a serial number outside this range, so it is ignored.
+A password that is set by hand typically has a count of 5000 or 8192. The range ends at 800, so that these counts are
+not mistaken for serial numbers.
 """
 BUILT_IN_USERS: Final = (ADMIN_USER, REGISTRY_USER)
 SCHEMAS: Final = Pattern(ResourceType.TOPIC, SCHEMAS_TOPIC, PatternType.LITERAL)

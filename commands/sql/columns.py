@@ -1,9 +1,9 @@
 """Chooses an SQL column type for each field of the loaded values, and warns if a column cannot represent all values.
 
-A field may hold numbers in most records, but `true` in a few. If the values of another type are rare enough
-(`fields.is_few`), they count as outliers, and the column gets the type of the other values. The outliers become NULL.
-DuckDB's `json_transform` would silently convert them instead, for example `true` to 1. So a field with outliers is
-extracted as JSON first, and then converted by a separate expression.
+A field may hold numbers in most records, but `true` in a few. Such rare values of a different type are called outliers
+(`fields.is_few` decides what is rare). The column gets the field's usual type, and the outliers become NULL. DuckDB's
+`json_transform` would silently convert outliers instead, for example `true` to 1. So a field with outliers is extracted
+as JSON first, and then converted by a separate expression.
 
 If field names differ only in letter case, the column gets the more frequent spelling.
 
@@ -121,10 +121,10 @@ class ColumnPlanner:
         )
 
     def _choose_kind(self, shape: Shape, path: FieldPath, kinds: list[str]) -> str | None:
-        """Chooses the column's JSON kind, such as `number`, for a field that has values of several kinds.
+        """Chooses one kind of value, such as `number` or `object`, for the column of a field that has several kinds.
 
-        The most frequent kind is normally chosen, and values of other kinds become NULL. Returns None if those other
-        values are too many. The column then stays JSON.
+        Normally the most frequent kind is chosen, and values of other kinds become NULL. Returns None if no kind can be
+        chosen, for example because too many values would become NULL. The column then gets the SQL type JSON.
         """
         counts = self._counter.count_by(path, _kind_of_json("j", shape))
         if not counts:

@@ -101,10 +101,10 @@ def _read_values(lines: Iterable[bytes]) -> Iterator[bytes | None]:
 
 
 def describe_guesses(query: Query, loaded: set[str]) -> Iterator[str]:
-    """Yields a warning for each file whose column types DuckDB guesses, because Barnabas's own parsers did not load the
-    file.
+    """Yields a warning for each file in the query for which DuckDB has to guess the column types.
 
-    There is no warning if the query specifies the types.
+    `loaded` names the files that Barnabas's own parsers have loaded. DuckDB reads the other CSV and JSON files itself,
+    and guesses their types unless the query specifies them.
     """
     for name in sorted({each["table_name"] for each in query.tables} - loaded):
         if _TEXT_FILE.fullmatch(name):

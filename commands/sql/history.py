@@ -154,8 +154,8 @@ class RecordFields:
         self.histories: dict[int, History] = {}
         """The history of each field's type, by field id. The fields of the newest schema version come first.
 
-        Each history starts at the oldest schema version in which the field has been seen so far. Versions are added
-        from newest to oldest.
+        Schema versions are added from newest to oldest. For example, suppose that versions 4, 3 and 2 have been added,
+        and a field exists only in 4 and 3. That field's history starts at version 3, and links to version 4.
         """
         self.own: dict[int, History] = {}
         """The histories of the fields that exist in the oldest schema version added so far, by field id."""
@@ -185,13 +185,13 @@ class RecordFields:
     def _match(self, members: Mapping[str, FieldType]) -> dict[str, int]:
         """Matches the fields of an older schema version (`members`) with the fields of the newer versions.
 
-        Returns the id of the matching newer field, by the older field's name. The first rule that finds a newer field
-        applies:
+        The result maps the name of each older field to the id of the matching newer field. These rules are tried in
+        order, until one finds a match:
 
-        1. The field has the same Protobuf field number.
-        2. The field has the same name, and no field lists that name as an Avro alias.
-        3. The field lists the name as an Avro alias.
-        4. The field has the same name.
+        1. A newer field has the same Protobuf field number.
+        2. A newer field has the same name, and no field lists that name as an Avro alias.
+        3. A newer field lists the older field's name as an Avro alias.
+        4. A newer field has the same name.
 
         Suppose that `a` was renamed to `b` with the alias `a`, and a new field `a` was added. The old `a` then matches
         `b`, as in Avro's specification.
@@ -220,8 +220,9 @@ class RecordFields:
 class _Reader(NamedTuple):
     """A union branch that may be able to read the values of a branch from an older schema version.
 
-    If several branches can read the values, they are compared as tuples, and the smallest wins. So the nearest schema
-    version is preferred, then the best kind of match (`rank`), and then the first position in the union.
+    Several branches may be able to read the values. The branch in the nearest schema version is preferred, then the
+    best kind of match (`rank`), and then the first position in the union. The fields are in this order, so the
+    preferred `_Reader` sorts first.
     """
 
     version: int
@@ -231,10 +232,10 @@ class _Reader(NamedTuple):
 
 
 class UnionBranches:
-    """The branches of a union in one schema version (`own`).
+    """The branches of a union in one schema version and all newer versions.
 
-    The object also indexes the union's branches in this and all newer versions. `add_older` uses that index to link an
-    older version's branches to newer ones.
+    `own` has the branches of the oldest of these versions. The branches of all the versions are kept in a lookup table.
+    `add_older` uses that table to link an older version's branches to newer branches.
     """
 
     def __init__(self) -> None:

@@ -185,10 +185,10 @@ def _is_lambda_of(node: Node, variable: str) -> bool:
 
 
 def _apply(node: Node, first: set[Access], others: list[Node]) -> set[Access]:
-    """Determines from which columns and nested fields the result of a function call or operator is taken.
+    """Returns the columns and nested fields that supply the result of the function call or operator `node`.
 
     `first` has the columns and fields that supply the first argument, and `others` are the remaining arguments. For
-    example, for `a->'b'`, `first` is the column `a`, and the function returns the field `a.b`.
+    example, in `a->'b'`, `first` has the column `a`, and the result has the field `a.b`.
     """
     text = literal_of(others[0]) if others else ""
     step = text if text and others[0]["literal"]["kind"] == "STRING" else ELEMENT

@@ -26,9 +26,9 @@ _INTERVAL: Final = FieldType(Kind.DURATION, scale=3)
 class Branch(NamedTuple):
     resolution: Resolution
     named: dict[str, Resolution]
-    """The conversions for the places where the query selects this union branch by name, keyed by that name.
+    """A conversion for each name by which the query refers to this union branch.
 
-    For example, a query with `u.Sold` selects the branch `Sold` of the union `u`. The query then sees `u` as a struct
+    For example, `u.Sold` in a query refers to the branch `Sold` of the union `u`. The query then sees `u` as a struct
     with a field `Sold`, and `named["Sold"]` produces that field's value.
     """
 
@@ -83,8 +83,10 @@ class Resolution:
     def branches(self) -> dict[str, Branch]:
         """The conversion for each branch of the union, by the branch's label in the writer's schema.
 
-        If the query sees the union as a struct or as the table's columns, the result has more entries: one for each
-        branch that was added in the newest schema version.
+        In two cases, the result also includes the branches that the newest schema version has added:
+
+        - The query sees the union as a struct.
+        - The union is the Kafka record's whole value, so the fields of its branches are the table's columns.
         """
         found = {label: self._branch(each) for label, each in self._history.branches.own.items()}
         if self.layout and (self.layout.is_struct or not self.path):
@@ -128,9 +130,11 @@ class Resolution:
     def _find_layout(self) -> UnionLayout | None:
         """Returns how to present an Avro union field to the query, or None if the field is not a union.
 
-        A field counts as a union if its type is a union in the writer's schema version or any newer version. A field
-        with a single type counts too if the query selects that type by its name, as in `u.Sold`. Such a query may date
-        from a time when the field was a union.
+        A field is treated as a union in two cases:
+
+        - Its type is a union in the writer's schema version or any newer version.
+        - The query uses the field like a union. For example, the field `u` has the record type `Sold`, and the
+          query says `u.Sold`. Such a query may date from a time when `u` was a union.
         """
         is_union = self._history.is_ever_union
         if not is_union and (self._writer.kind is Kind.MAP or not self.usage.next_steps):

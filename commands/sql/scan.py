@@ -17,8 +17,9 @@ from protocol.errors import DecodeError
 from protocol.ids import TopicPartition
 
 SAMPLE: Final = 20
-"""The minimum number of offsets read from each partition, so that a topic's columns are known even if no record matches
-the query.
+"""How many offsets a query reads from a partition at least, even if the query's bounds exclude them.
+
+The topic's columns are derived from the records that are read. So a query needs some records even if none matches.
 """
 STALL_S: Final = 30.0
 

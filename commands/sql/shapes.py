@@ -60,8 +60,9 @@ _TEXT_TYPES: Final = {
 class _Subscripts(Enum):
     """Whether `x[n]` counts from 0 (as in JSON) or from 1 (as in SQL lists) for the arrays inside a field.
 
-    Up to release 0.6.0, nested unions and recursive records were plain JSON, so queries counted from 0 in the arrays
-    inside them. For these arrays, `x[n]` still counts from 0, so that saved queries keep their meaning.
+    An array normally becomes an SQL list. The exception is an array inside a nested union or a recursive record. Up to
+    release 0.6.0, such an array was plain JSON, and `x[0]` was its first element. It still counts from 0, so that saved
+    queries keep their meaning.
     """
 
     UNDECIDED = auto()
@@ -88,7 +89,8 @@ class Shape:
     is_union: bool = False
     """Whether a schema allows several types for the field.
 
-    If so, values of a rare type are valid, and are not turned into NULL.
+    If a field has a few values of another type than the rest, a query normally sees NULL for those values. This does
+    not happen in a union, where rare types are valid too.
     """
     has_json_form: bool = False
     """Whether the field is a union or a recursive record, which a query may treat as plain JSON."""
@@ -247,9 +249,10 @@ def _is_untyped_map(type_: FieldType) -> bool:
 
 
 def _is_unnamed_recursion(field_: Resolution, usage: Usage, depth: int) -> bool:
-    """Whether the field is a recursive record whose nested fields the query never names.
+    """Whether the field is a recursive record, and the query names none of the fields inside it.
 
-    The nested fields of such a record are not expanded into typed columns.
+    The nested fields of such a record are not expanded into typed columns. Deeper than _RECURSION_DEPTH, the result is
+    True for every recursive record.
     """
     is_named = usage.spells_out(field_.path) and usage.steps_into(field_.path[-1]) and depth <= _RECURSION_DEPTH
     return field_.type.kind is Kind.RECORD and not is_named and _is_recursive(field_.type)

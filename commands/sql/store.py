@@ -1,8 +1,8 @@
 """Keeps loaded rows in temporary Parquet files.
 
-The rows are split over many files to limit DuckDB's memory use. DuckDB scans 2,048 rows at a time, regardless of their
-size, so large records could exhaust its memory. But each such batch of rows comes from a single file. So a batch is
-never larger than one file's rows.
+The rows are split over many files to limit DuckDB's memory use. DuckDB reads up to 2,048 rows at a time, regardless of
+their size, so large rows could exhaust its memory. But a single read never spans several files. Keeping the files small
+therefore keeps each read small.
 """
 
 from __future__ import annotations

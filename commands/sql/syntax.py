@@ -182,8 +182,10 @@ class Query:
 def _find_comparisons(condition: Node | None) -> Iterator[tuple[Node, list[Node], list[Node]]]:
     """Yields (expression, lows, highs) for each comparison that a WHERE condition requires.
 
-    `lows` are lower bounds of the expression, and `highs` are upper bounds. If a list has several bounds, only one of
-    them has to hold. For example, `x > 3` gives (x, [3], []), and `x in (1, 5)` gives (x, [1, 5], [1, 5]).
+    `lows` are lower bounds of the expression, and `highs` are upper bounds. For example, `x > 3` gives (x, [3], []).
+
+    The bounds within one list are alternatives. `x in (1, 5)` gives (x, [1, 5], [1, 5]), which means that x is at least
+    1 or at least 5, and at most 1 or at most 5.
     """
     if condition is None:
         return

@@ -81,7 +81,7 @@ class Table:
     def publish(self) -> tuple[str, str]:
         """Creates or updates the table's view, so that the query sees the values added so far.
 
-        Returns the view's SELECT statement, and the SQL that follows FROM in that statement.
+        Returns (the view's whole SELECT statement, the SQL for the stored rows that the view selects from).
         """
         db, source = self._context.workspace.db, self.store.flush()
         counter = FieldCounter(db, source)

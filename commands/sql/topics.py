@@ -113,11 +113,10 @@ class TopicTable(Table):
             )
 
     def _count_missed_tombstones(self) -> int:
-        """Counts the deleted keys for which an earlier record will survive compaction.
+        """Counts the keys that were deleted with a tombstone, but that compaction will fail to remove.
 
-        A key is deleted if its latest record is a tombstone. Compaction normally removes the key's earlier records. But
-        it compares only the keys' bytes, and only within one partition. So an earlier record survives if it is in
-        another partition than the tombstone, or if it encodes the key differently.
+        A tombstone removes only the earlier records that are in the same partition and have exactly the same key bytes.
+        So an earlier record survives if it is in another partition, or if it encodes the key differently.
         """
         query = f"""select count(*) from (
             select 1 from (

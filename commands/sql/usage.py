@@ -29,8 +29,8 @@ class Usage:
     """Whether the query may use every column, as `*` does."""
     names: set[str] = field(default_factory=set)
     whole: set[str] = field(default_factory=set)
-    """The last name of each column reference in the query, such as `city` in `customer.city`. The query uses the whole
-    value of such a column or field.
+    """The names of the columns and fields whose whole value the query uses. For example, `customer.city` adds `city`,
+    but not `customer`.
     """
     prefixes: set[str] = field(default_factory=set)
     """The names that come before a dot in a column reference, such as `customer` in `customer.city`."""

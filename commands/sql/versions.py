@@ -36,11 +36,12 @@ class SchemaVersions:
         """The cached type histories, by subject and Protobuf message, and then by version number."""
 
     def find_history(self, schema_id: SchemaId, message: str | None) -> History:
-        """Returns a schema's type, linked to its types in the newer versions of the subject. Raises ClientError if a
-        registry request fails.
+        """Returns a linked list of the types that a schema and its newer versions define, oldest first.
 
-        Newer versions that are incompatible are left out of the history. For example, if version 2 is incompatible with
-        version 1, then version 1 is linked to version 3, provided that these two are compatible.
+        A version is skipped if it is incompatible with the previous version in the list. For example, the list goes
+        from version 1 straight to version 3 if only version 2 is incompatible with version 1.
+
+        Raises ClientError if a registry request fails.
         """
         writer = self._registry.schema(schema_id, self._subject)
         subject, number = self._find_place(schema_id, writer)

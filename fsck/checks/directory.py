@@ -232,7 +232,9 @@ class DirectoryCheck:
     def _report_short(self, kind: FindingKind, name: TopicPartition, offset: int, told: str, remedy: str = "") -> None:
         """Reports the log of partition `name` if the log ends before `offset`, which comes from a checkpoint file.
 
-        The message reads "it ends at offset END, and {told} {offset}", so `told` should name the source of `offset`.
+        `told` is the part of the message that introduces `offset`, such as "by CHECKPOINT it was synced up to". The
+        whole message is then "it ends at offset 5, and by CHECKPOINT it was synced up to 9".
+
         Each log is reported at most once.
         """
         log = self._logs.get(name)

@@ -122,11 +122,9 @@ class LeaderEpochCheck:
     def _judge(self, suspect: _EpochSample, *, is_alone: bool) -> None:
         """Reports that a batch (`suspect`) and the leader epoch checkpoint disagree about the batch's epoch.
 
-        The finding blames the batch in two cases:
+        `is_alone` means that the disagreement is limited to this batch: the next batch has the expected epoch.
 
-        - The batch's epoch is lower than the previous batch's epoch.
-        - `is_alone` is set, which means that the next batch agrees with the checkpoint again.
-
+        The finding blames the batch if `is_alone` is set, or if the batch has a lower epoch than the previous batch.
         Otherwise the finding blames the checkpoint.
         """
         if is_alone or suspect.epoch < self._epoch:

@@ -122,8 +122,9 @@ class TimeIndexCheck:
         self.is_torn = False
         """Whether the start of the time index was probably never written to disk.
 
-        Unwritten bytes read as zeros, which gives a first entry with the timestamp 0. A correct first entry is never
-        older than the largest timestamp in the segment's first batch. So this flag is set if the first entry is older.
+        The flag is set if the first index entry has a lower timestamp than the `max_timestamp` of the segment's first
+        batch. That never happens in a correct index. But unwritten bytes read as zeros, and so look like an entry with
+        the timestamp 0.
         """
         self._slot = 0
         self._newest = NO_TIMESTAMP

@@ -5,10 +5,13 @@ Recovery begins with the segment that holds the recovery point. It truncates the
 rebuilds the auxiliary files. So in the segments that will be recovered, only the batches are checked. Everything below
 the recovery point was synced, and must be present.
 
-    damaged range before valid batches     damage: readers stop there, or recovery truncates the rest
-    damaged range at a segment's end       a torn write, if it is beyond the recovery point
-    unreadable sector                      damage, wherever it is
-    missing offsets                        always legal: compaction leaves gaps
+The check classifies what it finds in a segment as follows:
+
+- Invalid bytes before valid batches are damage. Either readers stop at those bytes, or recovery truncates the log there
+  and loses the valid batches.
+- Invalid bytes at a segment's end are a torn write if they lie beyond the recovery point. Otherwise they are damage.
+- An unreadable sector is always damage.
+- A gap in the offsets is legal, because compaction leaves gaps.
 """
 
 from __future__ import annotations

@@ -36,11 +36,12 @@ def compare_manifest(
     """Reports the segments that are listed in the directory's manifest file, but are missing or cut short. Returns a
     copy of `logs` with these losses added.
 
-    An outdated manifest is ignored. The manifest stores a broker epoch, and counts as current in these cases:
+    The manifest is ignored unless the broker's most recent run wrote it. To tell, the broker epoch in the manifest is
+    checked:
 
-    - After a clean shutdown: the clean shutdown file has the same epoch.
-    - After an unclean shutdown: the epoch is in `broker_epochs`, the latest epochs of all brokers. If those epochs are
-      unknown, pass an empty collection, and any epoch is accepted.
+    - After a clean shutdown, it must equal the epoch in the clean shutdown file.
+    - After an unclean shutdown, it must be in `broker_epochs`. That argument has each broker's latest epoch from the
+      metadata log. If `broker_epochs` is empty, any epoch is accepted.
     """
     found = dict(logs)
     with suppress(OSError):  # The other checks report files that cannot be read.

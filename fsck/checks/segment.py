@@ -63,9 +63,12 @@ class SegmentCheck:
     ) -> None:
         """Prepares the check of one segment.
 
-        `end_offset` is the next segment's base offset or the log end offset, if known. `is_scanned` means that the
-        node's next start will rebuild this segment's indexes. `is_completed` means that the next start will add any
-        entries that are missing at the end of the indexes.
+        `end_offset` is the next segment's base offset or the log end offset, if known.
+
+        The two flags say what the node's next start will do to this segment's indexes:
+
+        - `is_scanned`: the node will scan the segment and rebuild the indexes.
+        - `is_completed`: the node will add any entries that are missing at the end of the indexes.
         """
         self._files = files
         self._directory = directory

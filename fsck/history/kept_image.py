@@ -57,8 +57,8 @@ def choose_sources(
 ) -> dict[TopicPartition, int]:
     """Returns, for each partition, the broker whose replica is kept when `keep-history` resolves a split cluster.
 
-    `side` has the brokers that the user chose to keep. `folders` has the partitions that exist on the disks of
-    `side[0]`.
+    `side` lists the nodes that the user chose to keep. The first is the local node, whose metadata is `image`.
+    `folders` lists the partitions that have a folder on the local node's disks.
     """
     sources = {}
     for topic, index, partition in image.topics.partitions():

@@ -81,11 +81,13 @@ class KeepPlan(NamedTuple):
 class DiscardPlan(NamedTuple):
     choice: HistoryChoice
     logs: list[LogFolder]
-    """The partition logs that this node will probably move aside at its next start, because another broker's replica is
-    kept.
+    """The partition logs that this node will probably discard at its next start.
 
-    The list is only an estimate, because it is based on this node's own metadata, which is being discarded. At its
-    start, the node decides from the metadata that was kept.
+    For each of these partitions, `keep-history` keeps another broker's replica. This node will copy that replica, and
+    leave its own discarded log on disk.
+
+    The list is only an estimate, because it is based on this node's old metadata. At its next start, the node makes the
+    real decision from the metadata that was kept.
     """
     imported: HistoryExport | None = None
     """Another node's exported metadata, which this voter will adopt instead of its own. None if there is no export.
@@ -150,8 +152,8 @@ def _read_election_epoch(files: Files, folder: str) -> int:
 def is_complete(metadata: SalvagedMetadata, lost_end: OffsetAndEpoch | None) -> bool:
     """Whether the metadata log has lost no records.
 
-    A partly written last batch does not count as a loss. The node may have been reverted to a snapshot of its disk, and
-    any such snapshot can catch a write halfway.
+    A partly written last batch does not count as a loss. The node may have been restored from a disk snapshot, and such
+    a snapshot may have been taken in the middle of a write.
     """
     if metadata.is_beginning_lost or metadata.left_out or metadata.lacks_committed_end:
         return False
@@ -163,8 +165,11 @@ def is_complete(metadata: SalvagedMetadata, lost_end: OffsetAndEpoch | None) -> 
 def plan_choice(facts: NodeFacts, side: Sequence[int], imported: HistoryExport | None = None) -> KeepPlan | DiscardPlan:
     """Decides whether `keep-history` keeps or discards this node's metadata log. Raises HistoryError.
 
-    `side` has the nodes whose records the user chose to keep. Only `side[0]` keeps its metadata. If that node is not a
-    voter, it exports the metadata to a file, and one voter receives the file's content as `imported`.
+    `side` lists the nodes whose partition data the user chose to keep. The cluster's metadata is taken from the first
+    of these nodes, and all other nodes discard their metadata logs.
+
+    If that first node is not a voter, it exports its metadata to a file. The user takes the file to one voter. On that
+    voter, `imported` is the file's content.
     """
     if imported is not None:
         choice = _build_choice(facts)

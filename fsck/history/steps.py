@@ -66,11 +66,11 @@ def _keep(files: Files, facts: NodeFacts, plan: KeepPlan, stray_name: str, now_m
 
 
 def _export(files: Files, facts: NodeFacts, plan: KeepPlan, stray_name: str, now_ms: int) -> None:
-    """Exports this node's metadata to a file, which the operator must take to a voter. Also moves this node's metadata
-    log aside.
+    """Exports this node's metadata to a file, and moves the node's metadata log aside.
 
-    At its next start, the node must fetch the metadata from the quorum. That start cannot finish until a voter has
-    imported the file.
+    This is needed when the operator keeps the history of a node that is not a voter. Only a voter can lead the quorum,
+    so the operator must import the file on a voter. At its next start, this node waits for that import, and then
+    fetches the metadata from the quorum.
     """
     voters = facts.membership.voters
     export = HistoryExport(

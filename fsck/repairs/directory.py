@@ -1,8 +1,10 @@
 """Plans and runs the repair of a node's log directories, so that an interruption does no harm.
 
-    begin   remove the clean shutdown file, so that a start in between recovers any half-done work
-    steps   duplicate logs, future replicas, each damaged log, meta.properties
-    end     update the checkpoints from the logs, and restore the clean shutdown file
+1. Remove the clean shutdown file. If the repair is interrupted, the node's next start then runs log recovery, which
+   cleans up the half-done work.
+2. Run the repair steps. They deal with logs that exist in several directories, with damaged logs (including future
+   replicas), and with meta.properties.
+3. Update the checkpoints to match the logs, and restore the clean shutdown file.
 
 If a log has lost a batch and other brokers have replicas of the partition, the log is not repaired. A repair would
 leave a valid log without that batch. If this replica later became the leader, the followers would lose the batch too.
@@ -115,10 +117,10 @@ class CheckpointStep:
     ) -> None:
         """Creates the step that updates the offset checkpoints of a log directory.
 
-        - `ends` has the log end offsets.
+        - `ends` has each partition's log end offset before the repair.
         - `repaired` has the steps that repair individual logs.
         - `lost` lists the logs that are missing.
-        - `aside` lists the logs whose folders the repair renames, so that the node no longer loads them.
+        - `aside` lists the duplicate logs. An earlier step renames their folders, so the node will not load them.
         """
         self.directory = directory
         self.path = directory

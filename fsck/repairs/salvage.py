@@ -377,15 +377,14 @@ def _restore_batch(
     file: File, broken: DamagedRange, first_offset: int, following: int | None, has_copy: Callable[[RecordBatch], bool]
 ) -> tuple[RecordBatch | None, bool]:
     """Tries to recover a batch from a damaged byte range. This works if the damage is limited to the header fields that
-    the batch's CRC does not cover.
+    the batch's CRC does not cover. `first_offset` is the offset at which the byte range should begin.
 
     Returns a pair:
 
     - The corrected batch, or None if no batch can be recovered.
-    - Whether dropping the byte range might lose records.
-
-    `first_offset` is the offset at which the byte range should begin. If the range holds an intact batch that begins
-    before that offset, the batch only repeats earlier offsets. Only in that case is the pair's second item False.
+    - Whether dropping the byte range might lose records. This is True, with one exception: the range holds an intact
+      batch that begins before `first_offset`, and the batch is not recovered. Such a batch only repeats earlier
+      offsets.
     """
     batch = _read_intact_batch(file, broken)
     if batch is None:
@@ -462,7 +461,8 @@ def _begins_at(files: ReadableFiles, directory: str, name: str) -> int | None:
     """Returns the offset at which a segment file begins, or None if it has no valid batch.
 
     Normally this is the first batch's base offset. But that field may be damaged, so the next two batches are read too.
-    If the three base offsets are not in ascending order, the result is the middle value.
+    If the three base offsets are out of order, their median is returned as an estimate. For example, the base offsets
+    9000, 110 and 120 give 120.
     """
     path = f"{directory}/{name}"
     offsets = [each.base_offset for each in islice(_valid_batches(files.open(path), files.file_size(path)), 3)]

@@ -1,4 +1,4 @@
-"""Chooses the broker address that the console shows, and puts into the commands that it suggests. Pure.
+"""Chooses the broker address that the console shows on its pages and in its suggested commands. Pure.
 
 The console's own bootstrap address may be useless to the viewer. A console that runs on a node reaches the broker at an
 internal address, which often works only inside the node's container.

@@ -57,9 +57,9 @@ class LazyService:
     def __init__(self, make: Callable[[], Service], on_health_check: Callable[[bool], None] | None = None) -> None:
         """Wraps a service that `make` creates on first use. `make` raises ClientError for invalid settings.
 
-        `on_health_check` is an optional callback for health check requests. It is called with True if the check has
-        succeeded, and with False otherwise. If the callback is given, `request_count` leaves out health checks. They
-        then do not keep an idle gateway process running.
+        `on_health_check` is an optional callback that gets the outcome of each health check request: True if the
+        service is healthy, and False otherwise. If the callback is given, health checks are not counted in
+        `request_count`. That lets an idle gateway process exit even while it receives health checks.
         """
         self._on_health_check = on_health_check
         self.is_healthy: bool | None = None

@@ -18,13 +18,11 @@ class HealthCheck:
         self._running: asyncio.Task[None] | None = None
 
     async def answer(self, request: Request) -> object:
-        """Handles a health check request.
+        """Checks the registry's health, and answers the request with the result.
 
-        The check runs even if the request's login is rejected, so that a monitor with an outdated password still
-        notices failures. The response to a rejected login is one of these:
-
-        - If the registry is healthy, a 401.
-        - Otherwise, an error that reports the failure but hides its cause.
+        A monitor with an outdated password should still notice when the registry fails. So a request with a rejected
+        login gets a 401 only if the registry is healthy. If the registry is unhealthy, that request gets an error that
+        reports the failure but hides its cause.
         """
         try:
             if self._authenticator is not None:

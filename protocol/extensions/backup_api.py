@@ -2,11 +2,11 @@
 backups.
 
 On a broker's listener, each request carries one call, encoded in MessagePack with a tag that names the call.
-`broker/api/handlers/barnabas_backup.py` chooses the handler by that tag. A broker advertises the API only to the client
-ids in `protocol/apis.py`.
+`broker/api/handlers/barnabas_backup.py` chooses the handler by that tag. A broker advertises the API only to clients
+that use certain client ids, such as `PRIVATE_CLIENT_ID` in `protocol/apis.py`.
 
-On a controller's listener, two nodes use the API to tell each other which backup restore their data comes from. This
-keeps a restored node from joining the original cluster (`broker/network/generations.py`).
+On a controller's listener, the API keeps a node that was restored from a backup from joining the original cluster. Each
+restore has an id, and two nodes exchange these ids when they connect (`broker/network/generations.py`).
 """
 
 from __future__ import annotations

@@ -1,8 +1,9 @@
 """A tagged field of DescribeProducers that tells a follower which producer sequence numbers it can trust.
 
-For each producer, Kafka's response lists the last batch that the leader has. That may not be the producer's real last
-batch: if the leader has itself recently copied a compacted log, a later batch may have been compacted away. A sequence
-number is *certain* if the leader can rule that out.
+A DescribeProducers response has the last sequence number of each producer, as far as the leader knows. That number can
+be too low. For example, compaction removes a producer's last batch. A broker then copies the compacted log, and later
+becomes the leader. This leader has never seen the removed batch. A sequence number is *certain* if the leader knows
+that it has not missed a later batch.
 
 A follower asks by setting `Tag.CERTAIN_SEQUENCES` in its request, and the leader answers with the same tag in each
 partition's result. If the response lacks the tag, no sequence number counts as certain.
@@ -20,9 +21,9 @@ class CertainSequences(msgspec.Struct, frozen=True, array_like=True):
     leader_epoch: int
     """The leader epoch of the broker that sends the response."""
     uncertain_ids: list[int]
-    """The ids of the producers whose last batch in this DescribeProducers response may not be their real last batch.
+    """The ids of the producers that may have written a later batch than the DescribeProducers response shows.
 
-    Every other producer in the response is known to be shown with its real last batch.
+    Compaction may have removed that batch. For all other producers, the response shows the true last sequence number.
     """
 
 

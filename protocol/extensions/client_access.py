@@ -1,6 +1,6 @@
-"""How applications connect to a broker that `barnabas init` has set up.
+"""Defines `ClientAccess`, a report on how applications connect to a broker that `barnabas init` has set up.
 
-A broker returns this status only if a DescribeConfigs request names its key.
+The broker returns the report only if a DescribeConfigs request explicitly asks for `CLIENT_ACCESS_KEY`.
 """
 
 from __future__ import annotations

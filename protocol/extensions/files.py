@@ -1,7 +1,7 @@
-"""The names of the files that Barnabas adds to a log directory.
+"""The names of the files that Barnabas adds to log directories, to the folders of logs, and to object stores.
 
-They are all plain files beside the partitions' folders. Apache Kafka ignores unknown files in a log directory, but
-refuses to start if it finds an unknown folder.
+Beside the partitions' folders, Barnabas adds only plain files. Apache Kafka ignores unknown files in a log directory,
+but refuses to start if it finds an unknown folder.
 """
 
 from typing import Final
@@ -36,8 +36,8 @@ REPLACED_SEGMENT_SUFFIX: Final = "replaced.deleted"
 COMMITTED_METADATA_END: Final = ".barnabas-committed"
 """The file in the metadata log's folder that stores a lower bound of the committed offset.
 
-rsync may copy the folder while the node is running. The copy must then have all records below the stored offset. The
-leading dot ensures that: rsync copies files in the order of their names, so it copies this file before the segments.
+The name begins with a dot so that rsync, which goes by name order, copies this file before the segments. Even a copy
+from a running node then has all records below the offset in the copied file.
 """
 REMOVED_TOMBSTONES: Final = "barnabas-removed-tombstones"
 LEFTOVER_PREFIX: Final = "leftover-"

@@ -1,7 +1,8 @@
-"""Tagged fields of ListGroups that report the groups whose unread records have waited too long.
+"""Two tagged fields of ListGroups, both about groups whose unread records have waited too long.
 
-If a request has a `LagQuery` in the tag GROUP_BACKLOGS, the response has a list of `Backlog` in the same tag. A group
-coordinator uses the tag WATCHED_GROUPS to give another broker a copy of the lag monitor's state (`WatchedShards`).
+- GROUP_BACKLOGS: a client asks for these groups. The request has a `LagQuery`, and the response a list of `Backlog`.
+- WATCHED_GROUPS: a group coordinator tells another broker which groups consume steadily and which are stuck. The
+  request has a `WatchedShards`. This state then survives a change of coordinator.
 """
 
 from __future__ import annotations
@@ -75,10 +76,10 @@ class WatchedTopic(msgspec.Struct, frozen=True, omit_defaults=True):
     details.
     """
     has_own_members: bool = False
-    """Whether only some of the group's members subscribe to the topic. The value changes only after the subscriptions
-    have stayed that way for a long time.
+    """Whether some of the group's members subscribe to the topic, but others do not.
 
-    It is True, for example, if two services share one group id but read different topics.
+    For example, two services may share one group id but read different topics. Subscriptions also differ briefly during
+    a rolling deployment. So this field is updated only after a change in the subscriptions has lasted a long time.
     """
 
 

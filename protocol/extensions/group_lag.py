@@ -72,9 +72,9 @@ class GroupLag(msgspec.Struct, kw_only=True, omit_defaults=True):
     unmeasured: str | None = None
     """A partition of the group whose lag could not be sampled several times in a row. None if there is none."""
     has_verdict: bool = False
-    """Whether the group coordinator itself decides if the group's lag is a problem.
+    """Whether the group coordinator checks if the group's unread records have waited too long.
 
-    If True, the coordinator reports a `Backlog` when the group's records have been unread for too long. If False, the
-    client must decide from the lag values.
+    If True, the coordinator reports such a group in a separate list (`group_backlog.py`). If False, the client must
+    judge the group by the lag values.
     """
     partitions: dict[str, TimeLag] = {}

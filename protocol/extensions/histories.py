@@ -16,7 +16,7 @@ HISTORY_OFFSETS: Final = 1 << 40
 """The size of one range of metadata log offsets.
 
 Each run of `barnabas keep-history`, which chooses between diverged metadata logs, moves the chosen log to a new range.
-One range is large enough for a thousand restores from backup.
+A restore from backup also skips offsets (`METADATA_OFFSET_GAP`), but one range has room for a thousand restores.
 """
 _RANGES_PER_CHOICE: Final = 16
 
@@ -30,11 +30,12 @@ def count_choices(offset: int) -> int:
 
 
 def compute_next_start(end_offset: int, node_rank: int) -> int:
-    """Returns the offset at which a metadata log continues after `barnabas keep-history` has chosen to keep it.
+    """Returns the offset to which `barnabas keep-history` moves the end of a metadata log.
 
-    The offset is in a new range, which depends on `node_rank`, a number that differs from node to node. This matters if
-    the operator tells two nodes to each keep their own log. The two logs then continue in different ranges, and can be
-    told apart.
+    Metadata offsets are divided into ranges of `HISTORY_OFFSETS`, and the log jumps to a later range. The node's
+    number, `node_rank`, helps to select that range. So if the operator runs the command on two nodes, their logs jump
+    to different ranges and can be told apart. The exception is two ranks that differ by a multiple of
+    `_RANGES_PER_CHOICE`.
     """
     number = (count_choices(end_offset) + 1) * _RANGES_PER_CHOICE + node_rank % _RANGES_PER_CHOICE
     return number * HISTORY_OFFSETS + end_offset % HISTORY_OFFSETS

@@ -1,9 +1,9 @@
-"""A DescribeConfigs key that lists the hosts of all registered brokers, as JSON.
+"""A DescribeConfigs key whose value lists the hosts of all registered brokers, as JSON.
 
-Each host is the one on the broker's inter-broker listener.
+The key exists because none of Kafka's requests returns the host of a broker that is down. Each listed host is that of
+the broker's inter-broker listener.
 
-None of Kafka's requests returns the host of a broker that is down. A broker returns the entry only if the request names
-this key.
+A DescribeConfigs response includes this key only if the request asks for it by name.
 """
 
 from typing import Final

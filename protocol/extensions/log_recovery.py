@@ -68,11 +68,11 @@ class LogReports(msgspec.Struct, frozen=True, array_like=True):
     time_ms: int
     """The broker's wall-clock time when it made this report.
 
-    The broker's clock may have been set back, so the value has two lower bounds:
+    The broker's clock may have been set back. So the broker reports the latest of these three times:
 
-    - the timestamp of the newest record in the broker's replicas of the coordinators' topics, such as
-      `__consumer_offsets`;
-    - the time of the last data loss that the broker knows of.
+    - its wall-clock time;
+    - the timestamp of the newest record in its replicas of the coordinators' topics, such as `__consumer_offsets`;
+    - 1 ms after the last data loss that it knows of.
     """
     logs: list[LogReport]
 
@@ -80,15 +80,16 @@ class LogReports(msgspec.Struct, frozen=True, array_like=True):
 class Candidate(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """A replica that once had all acknowledged records.
 
-    The replica has left the ISR and ELR, so Kafka's rules would not elect it as leader. Barnabas still may.
+    The replica has left the ISR and ELR, so Kafka's rules would not elect it as leader. Barnabas's controller can still
+    elect it if the ISR and ELR are empty.
     """
 
     broker_id: int
     intact_epoch: int
-    """The broker epoch up to which this replica is proven to have kept all acknowledged records.
+    """The latest broker epoch in which this replica was known to have all acknowledged records.
 
-    The proof counts only while the broker is still registered with this epoch. UNKNOWN if the broker has restarted and
-    could not prove that it kept the records.
+    The controller treats the replica as intact only if this is the broker's current epoch. The value becomes UNKNOWN if
+    the broker restarts and cannot prove that it has kept the records.
     """
 
 

@@ -109,7 +109,7 @@ class HealthStatus(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 def find_listeners_lost_by_all(reports: Iterable[HealthReport]) -> set[str]:
-    """Returns the names of the client listeners that no node can reach on any other node.
+    """Returns the names of the client listeners for which every probe between nodes has failed.
 
     For example, the nodes probe each other's listener EXTERNAL, and every probe fails. The likely cause is a firewall
     that admits only applications, so the failures do not show that any node is faulty. A name is returned only if the

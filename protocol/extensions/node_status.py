@@ -1,9 +1,9 @@
-"""The table of a node's statuses. A status is a value that a broker returns under a Barnabas-specific DescribeConfigs
-key.
+"""Declares the statuses that a broker can report. A status is a value that DescribeConfigs returns under a
+Barnabas-specific key.
 
-The handler (`broker/api/handlers/node_status.py`), the collector of `doctor` and this package's README.md read this
-table. `broker/node/status_sources.py` says where each value comes from. A status of type `str` is sent unchanged, and
-any other type as JSON.
+The request handler (`broker/api/handlers/node_status.py`) and `doctor` both use these declarations. `make docs` also
+lists them in this package's README.md. `broker/node/status_sources.py` says where each value comes from. A status of
+type `str` is sent unchanged, and any other type as JSON.
 """
 
 from __future__ import annotations
@@ -44,7 +44,11 @@ T = TypeVar("T")
 
 
 class Selection(Enum):
-    """Says which DescribeConfigs requests get a broker's status entry in their response.
+    """How a DescribeConfigs request must ask for a status, so that the broker returns it.
+
+    - LISTED: the request names the status's key, or names no keys at all.
+    - NAMED: the request names the status's key.
+    - ALONE: the request names the status's key, and no other key.
 
     The values of this enum appear verbatim in the manual, like those of `Access` and `Overflow`.
     """

@@ -37,8 +37,8 @@ class RecopyLog(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     is_chosen: bool = False
     """Whether the operator has chosen to keep the current leader's replica, with `barnabas cluster keep-replica`.
 
-    The flag may be sent to any broker. If the leader receives it together with `starts`, the leader compares its log
-    with the segments in tiered storage.
+    Any broker that receives this flag records the choice. If `starts` is set too, a follower copies the leader's log as
+    usual, whereas the leader compares its own log with the segments in tiered storage.
     """
     discards: bool = False
     """Whether the operator has allowed records to be discarded, by passing `--discard` to `barnabas cluster
@@ -85,10 +85,11 @@ class RecopyReply(msgspec.Struct, frozen=True, kw_only=True):
     """The space in `log_dir` that a new copy of the partition's log may use; None if it is unknown."""
     copied_bytes: int = 0
     stray_path: str | None = None
-    """Where this broker has saved records that `barnabas cluster keep-replica` would otherwise lose.
+    """The folder in which this broker has saved records that `barnabas cluster keep-replica` would otherwise lose. It
+    is None if the broker is still copying, or has saved nothing.
 
-    A follower saves its old log there. A leader saves the records that are missing from tiered storage. None until the
-    broker has finished copying.
+    On a follower, the folder has the replaced log. On the leader, it has the leader's records that tiered storage may
+    lack.
     """
     is_tiered: bool = False
     has_backup: bool = False

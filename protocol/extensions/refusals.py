@@ -1,6 +1,6 @@
-"""The requests that a broker has recently rejected, and the data that it has dropped.
+"""A broker's report of the requests that it has recently rejected, and of the data that it has dropped.
 
-A broker returns this status only if a DescribeConfigs request names its key.
+A client gets the report through DescribeConfigs, and must ask for the config name `REFUSALS_KEY` explicitly.
 """
 
 from __future__ import annotations
@@ -41,13 +41,16 @@ class RefusalKey(msgspec.Struct, frozen=True, omit_defaults=True):
     kind: RefusalKind
     principal: str = ""
     name: str = ""
-    """The name of the topic or other resource that the rejected request concerned. If a group member was rejected (kind
-    MEMBER), this is the value of the member's rejected setting.
+    """The name of the topic or other resource that the rejected request concerned.
+
+    The kind MEMBER, for a rejected group member, is a special case. The field then describes the member: it holds the
+    member's assignors, instance id or group type, depending on `cause`.
     """
     group: str = ""
-    """The id of the group that this report is about.
+    """The id of the group that this report is about, if any.
 
-    The group has rejected a member, or has lost records or jobs (a share group's records) of the topic `name`.
+    For example, the group has rejected a member, or records of the topic `name` expired before the group read them.
+    For the kinds JOBS_DROPPED and JOBS_FAILING, this is a share group that failed to process records of that topic.
     """
     resource: ResourceType = ResourceType.TOPIC
     """The type of the resource that `name` refers to.
@@ -64,9 +67,10 @@ class RefusalKey(msgspec.Struct, frozen=True, omit_defaults=True):
     error: ErrorCode = ErrorCode.NONE
     """The error code with which an invalid request was rejected."""
     is_uncertain: bool = False
-    """Used only for the kind EXPIRED, which reports records that retention has deleted before a group consumed them.
+    """For the kind EXPIRED: whether the group may have read the records after all.
 
-    True if this is not certain, because the consumers may have fetched the records before the deletion.
+    EXPIRED reports that retention has deleted records before a group consumed them. The broker cannot always be sure,
+    because the consumers may have fetched the records before the deletion.
     """
     cause: str = ""
     """For the kind MEMBER: why the group rejected the member, as a `MemberCause` (member_refusals.py)."""

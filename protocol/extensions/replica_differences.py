@@ -46,8 +46,8 @@ class ReplicaDifference(msgspec.Struct, frozen=True, kw_only=True):
     """
     found_ms: int = 0
     compared_offset: int | None = None
-    """How far the broker has got in its search for the next difference between the replicas, as an offset.
+    """The offset that the broker has reached in its search for another difference, or None if it is not searching.
 
-    None while the replicas still differ at `offset`. Once that difference is gone, the broker compares the rest of the
-    log. Until it has finished, `offset` and `sides` still describe the old difference.
+    The search starts once the replicas no longer differ at `offset`, and covers the rest of the log. During the search,
+    `offset` and `sides` still describe the old difference.
     """

@@ -95,8 +95,9 @@ class SeriesPoint(msgspec.Struct, kw_only=True, array_like=True, gc=False):
     has_sizes: bool
     """Whether the broker measured the topic sizes at the end of this point's interval.
 
-    If this is False, the sizes may be from an earlier moment, and a client must leave them out when it adds up the
-    sizes from all brokers. Otherwise a partition whose leader has changed since that moment would be counted twice.
+    If this is False, the sizes may be from an earlier moment. A partition may have changed its leader since that
+    moment, and then appears in the sizes of two brokers. So a client must leave these sizes out of a sum over all
+    brokers.
     """
     brokers: tuple[int, ...]
     """The ids of the brokers that were registered during the point's interval."""

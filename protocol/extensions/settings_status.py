@@ -1,4 +1,5 @@
-"""A DescribeConfigs key for the broker settings that a joining node copies from its cluster, as a JSON object.
+"""The DescribeConfigs key under which a broker reports its settings, as one JSON object. A node that joins the cluster
+copies these settings.
 
 The values of secrets are null. A broker returns the entry only if the request names this key. The request needs Alter
 on the cluster, because the settings include `super.users` and the keys of plug-ins, which Apache Kafka hides.

@@ -19,8 +19,9 @@ A broker without tiered storage has no such entry.
 PARTITIONS_KEY: Final = "barnabas.tiered.status.partitions"
 """The DescribeConfigs key that lists the tiered partitions which the broker leads.
 
-It must be the only key in the request. The response has one `TieredPartition` in JSON for each partition. The entries
-are spread over several of the response's results.
+It must be the only key in the request. The response has one config entry per partition, with a `TieredPartition` in
+JSON. The broker splits these entries among several elements of the response's `results`, so a client must read all
+elements.
 """
 VERIFY_KEY: Final = "barnabas.tiered.verify."
 """The prefix of the DescribeConfigs key that makes a partition's leader verify some remote segments.

@@ -50,8 +50,10 @@ class Commit(msgspec.Struct, frozen=True, array_like=True):
 
     producer_id: int
     own_epoch: int | None
-    """The producer epoch of the committed transaction, if no other transaction has used that epoch. From transaction
-    version 2 on, each transaction has its own epoch. None for older clients, which use one epoch for many transactions.
+    """The producer epoch of the committed transaction, or None if the epoch does not identify the transaction.
+
+    From transaction version 2 on, each transaction has its own epoch. Older clients use one epoch for many
+    transactions, so their value is None.
     """
     starts: tuple[OpenTransaction, ...] = ()
 
@@ -80,10 +82,10 @@ class FindOutcomes(msgspec.Struct, frozen=True, array_like=True):
     shards: list[tuple[int, int]]
     """Partitions of `__transaction_state`, with their leader epochs."""
     transactions: list[tuple[OpenTransaction, int | None]]
-    """The open transactions whose outcome the coordinator is asked to decide.
+    """The open transactions whose outcome the coordinator is asked to decide, each paired with a leader epoch or None.
 
-    Each item is a pair of the transaction and a leader epoch. If the transaction was already open when its partition
-    last lost records, the epoch is the leader epoch of that loss. Otherwise the epoch is None.
+    A partition may have lost records while the transaction was open. The leader epoch then says when the partition's
+    latest loss happened, and is 0 if the metadata lists no loss. None means that no loss affects the transaction.
     """
 
 

@@ -93,10 +93,10 @@ class Pattern:
         self._begin = frozenset({start, self._at_start})
         self._known: _Steps = {}
         self._known_before: _Steps = {}
-        """The older of two caches of NFA transitions.
+        """The previous contents of `_known`, the cache of NFA transitions.
 
-        New entries go to the other cache, `_known`. When `_known` is full, it replaces this cache, and a new `_known`
-        starts empty. An entry that is found here is copied to `_known`, so entries that are in use survive.
+        When `_known` is full, its entries move here, and the entries that were here are dropped. A lookup that finds an
+        entry here copies the entry back to `_known`. So entries that are in use stay cached.
         """
         self._is_final: dict[frozenset[int], bool] = {}
 

@@ -405,8 +405,9 @@ def _zstd_frame(view: memoryview, start: int, blocks_left: int, room: int) -> tu
     Returns (the frame's end position, its maximum decompressed size, `blocks_left` minus the frame's blocks). The size
     is -1 for a skippable frame.
 
-    The scan stops with an error after `blocks_left` blocks. The error is DecompressionLimitError if the blocks scanned
-    so far could decompress to more than `room` bytes, and otherwise DecodeError.
+    A frame with more than `blocks_left` blocks is rejected, normally with DecodeError. `room` only affects the type of
+    that error: if the first `blocks_left` blocks could decompress to more than `room` bytes, DecompressionLimitError is
+    raised instead.
     """
     end = len(view)
     if end - start < 8:

@@ -4,9 +4,11 @@
     value of COMMIT and ABORT:  version int16 | coordinator_epoch int32
 
 A control batch is marked in its attributes; consumers skip it. COMMIT and ABORT end a producer's transaction in a
-partition (KIP-98); the other types belong to KRaft's metadata log and its snapshots (KIP-595, KIP-630, KIP-853). Their
-values are protocol messages. Unknown types and newer versions are kept readable, as Kafka's ControlRecordType and
-EndTransactionMarker do.
+partition (KIP-98). The other types belong to KRaft's metadata log and its snapshots (KIP-595, KIP-630, KIP-853), and
+have protocol messages as their values.
+
+An unknown type is decoded as UNKNOWN. A key or marker with a newer version is decoded as far as its fields are known.
+Kafka's ControlRecordType and EndTransactionMarker do the same.
 """
 
 from __future__ import annotations

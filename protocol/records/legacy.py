@@ -46,7 +46,8 @@ class LegacyRecordBatch(RecordBatch):
     """Gives a message in format 0 or 1 the interface of a `RecordBatch`. The message may be a compressed wrapper around
     several others.
 
-    The old formats lack some header fields. Such a field has its value for "none": for example, the producer id is -1.
+    The old formats lack some header fields. These fields are set to Kafka's values for "not present", such as -1 for
+    the producer id.
     """
 
     __slots__ = ()

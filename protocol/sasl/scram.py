@@ -26,8 +26,8 @@ MAX_ITERATIONS: Final = 16384
 MAX_ITERATIONS_OF_OTHERS: Final = 1_000_000
 """The highest SCRAM iteration count that a client accepts from a server.
 
-It is above Kafka's own limit, because Kafka in ZooKeeper mode had no limit when it created users. Some limit is needed,
-so that a malicious server cannot keep a client busy indefinitely.
+It is higher than MAX_ITERATIONS, because Kafka in ZooKeeper mode could create users with any count. The limit only
+keeps a malicious server from making the client compute indefinitely.
 """
 TOKEN_AUTH: Final = "tokenauth"
 

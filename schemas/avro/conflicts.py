@@ -47,14 +47,12 @@ class Conflicts:
                 raise InvalidValueError(f"Clients would read another value. {describe_conflict(name)}")
 
     def check_read(self, data: bytes) -> None:
-        """Checks that at least one client would decode `data` as this package does. Raises InvalidValueError otherwise.
+        """Raises InvalidValueError if clients can decode `data`, but none of them would get the value that this package
+        gets.
 
-        The schema's references may have several different definitions of one type name. A client picks one of them, and
-        uses it wherever the name occurs. This method imitates such clients: it decodes `data` once with each
-        definition. The check passes in two cases:
-
-        - One of the results equals the value that this package decodes.
-        - None of the definitions can decode `data`.
+        The schema's references may have several different definitions of one type name. A client picks one definition,
+        and uses it wherever the name occurs. To imitate all such clients, this method decodes `data` once with each
+        definition. A definition that cannot decode `data` is ignored.
         """
         own = self._read(self._own, data)
         for name, decoders in self._decoders.items():

@@ -7,8 +7,8 @@ branches:
 - For an object, a record that has exactly the object's fields beats a record that would need default values.
 - Any other tie is an error, and the value must name its branch.
 
-The decoder uses the same rules. It names a value's branch only if the bare value would not be encoded with that branch
-again.
+The decoder normally returns a bare value. It adds the branch name only if the rules above would choose a different
+branch for the bare value, or would fail.
 """
 
 from __future__ import annotations
@@ -163,8 +163,10 @@ class Union:
     def _bare(self, out: Output, value: Any, depth: int, errors: list[Any], known: int | None = None) -> _Fits:
         """Returns the union branches that fit a value best, each with the value's encoded bytes.
 
-        The value has no `{"branch": ...}` wrapper. More than one result means a tie. If the caller already knows a
-        branch that fits, it passes the index as `known`. That branch is not tried again, and its bytes are empty.
+        The value has no `{"branch": ...}` wrapper. More than one result means a tie.
+
+        `known` is the index of a branch that the value is already known to fit. That branch competes with the others,
+        but the value is not encoded with it. If the result includes that branch, its bytes are therefore empty.
         """
         candidates = self._candidates.get(float if isinstance(value, float) else type(value), [])
         out.spend(len(candidates) // 16)

@@ -66,9 +66,11 @@ class _Comparison:
         """Compares two JSON Schemas, and returns the incompatibilities.
 
         In recursive schemas, comparing the subschemas A and B can lead to comparing A and B again. To end the
-        recursion, the inner comparison assumes that A and B are compatible. If the outer comparison then finds them
-        incompatible, any result that relied on the assumption may be wrong. So before it reports the schemas as
-        compatible, this method repeats the whole comparison, now knowing that A and B are incompatible.
+        recursion, the inner comparison assumes that A and B are compatible. The outer comparison may then prove this
+        assumption wrong.
+
+        A wrong assumption can hide incompatibilities elsewhere. So if a pass made a wrong assumption and found the
+        whole schemas compatible, the method runs another pass. The new pass treats A and B as incompatible.
         """
         while True:
             faults = finish(self._compare(reader, writer))
@@ -187,8 +189,8 @@ class _Comparison:
     def _cause(self, reader: Shape, writer: Shape, partners: dict[int, int]) -> Walk[Fault | None]:
         """Explains why a branch of the writer's schema could not be paired with any branch of the reader's schema.
 
-        This method looks for an unpaired writer branch and an unpaired reader branch of the same kind, such as two
-        objects. It returns the first incompatibility between the two, or None if it finds no such branches.
+        The method compares an unpaired writer branch with an unpaired reader branch of the same kind, such as two
+        objects. It returns their first incompatibility. The result is None if no unpaired branches have the same kind.
         """
         matched = set(partners.values())
         free = [self._shapes.of(each) for index, each in enumerate(reader.branches) if index not in partners]

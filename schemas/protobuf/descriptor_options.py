@@ -61,9 +61,10 @@ def read_options(element: Any) -> list[Option]:
 
 
 def _in_confluents_order(meta: dict[str, Any]) -> dict[str, Any]:
-    """Reorders each key-value pair in the `params` of Confluent's meta option, to match Confluent's printed schema.
+    """Orders the fields within each entry of a meta option's `params`, as Confluent's registry prints them.
 
-    Confluent normally prints `key` before `value`. For the parameters `precision` and `scale`, it prints `value` first.
+    Each entry has two fields, named `key` and `value`. The field `key` normally comes first. In the entries for
+    `precision` and `scale`, the field `value` comes first.
     """
     for index, pair in enumerate(meta.get("params", ())):
         keys = ("value", "key") if pair.get("key") in ("precision", "scale") else ("key", "value")

@@ -93,10 +93,11 @@ class Codec:
     def decode(self, data: bytes, json_names: bool) -> Any:
         """Decodes a Protobuf value to JSON. `data` begins with the message indexes, which identify the message type.
 
-        The JSON normally does not name its message type. If it is later passed to `encode`, the first type in the
-        .proto file is assumed. For a message of another type, that usually fails on an unknown field. But if the first
-        type has all of the JSON's fields, `encode` could silently use the wrong type. To prevent that, such JSON gets
-        an `@type` key that names the real type.
+        The JSON normally does not name its message type, and `encode` assumes the first type in the .proto file by
+        default. Encoding the JSON of another type therefore usually fails on an unknown field.
+
+        But the first type may happen to have all of the JSON's fields. `encode` could then silently use the wrong type.
+        In that case, this method adds an `@type` key with the name of the real type.
         """
         try:
             indexes, start = _read_indexes(data)

@@ -11,9 +11,10 @@ continue a backup, they compete for the same number, and one of them fails. A po
 lists, and an object belongs to the backup only once a point lists it. A full point lists everything; the others list
 the changes since the point before (state.py). `chain.py` reads them from a store.
 
-The key of a data or metadata object contains a NUMBER, which names the first point that may list the object. Expiry
-uses this number instead of a clock to tell an abandoned object from an upload in progress. It deletes an unlisted
-object only if the object's number is not above that of the oldest retained point.
+The NUMBER in the key of a data or metadata object is the point for which the object was uploaded. An object that no
+retained point lists is either no longer needed, or belongs to a point that is still being written. Expiry tells these
+cases apart by NUMBER, without a clock. For example, if the oldest retained point is 20, expiry deletes only the
+unlisted objects with numbers up to 20.
 
 An encrypted backup has the same objects, each inside an envelope (envelope.py, encrypted_store.py). `opening.py` gives
 all other code a store of plain objects, and `secret_check.py` tells a wrong secret from damage.

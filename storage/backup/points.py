@@ -134,11 +134,11 @@ class ClockStep(msgspec.Struct, frozen=True, array_like=True):
     before_ms: int
     after_ms: int
     end: int = 0
-    """The number of the first backup point written after the clock corrected this backward jump. The value is 0 if
-    there was no correction. `end_ms` is the time of that point.
+    """The number of the first backup point after the clock jumped forward again, or 0 if it has not done so. `end_ms`
+    is the time of that point.
 
-    For example, the clock jumps from 15:00 back to 10:00, and later forward past 15:00. The points between the two
-    jumps were then written while the clock was behind.
+    For example, the clock jumps from 15:00 back to 10:00, and later forward past 15:00. The second jump counts as a
+    correction of the first. So the points between the two jumps count as written while the clock was behind.
     """
     end_ms: int = 0
 
@@ -216,8 +216,8 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     next_producer_id: int = 0
     """The next unallocated producer id.
 
-    The backup's copy of the cluster metadata also has this value and `highest_leader_epoch`, but may have older ones.
-    To save uploads, that copy is not renewed when only these two values change.
+    `next_producer_id` and `highest_leader_epoch` are also in the backup's copy of the cluster metadata, but may be
+    outdated there. To save uploads, the metadata is not uploaded again if only these two values have changed.
     """
     is_clean_stop: bool = False
     """Whether both hold:
@@ -235,12 +235,12 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     A point is complete if the leaders of all partitions reported their current state for it.
     """
     deleted_through: int = -1
-    """Marks the data objects that may still contain records that the cluster has deleted: all objects up to this
-    number. An object's number is part of its key.
+    """The number of the newest data object that may still contain records that the cluster has deleted. All older
+    objects may contain such records too. An object's number is part of its key.
 
-    The broker that writes the backup uses the value to find the objects that it must rewrite without those records.
-    Objects that the backup no longer uses do not count. The value is 0 if no object contains deleted records, and -1 if
-    unknown.
+    The broker that writes the backup uses this value to find the objects to rewrite without the deleted records. Only
+    objects that the backup still uses are considered. The value is 0 if none of them contains deleted records, and -1
+    if that is unknown.
     """
     erased_ms: int = 0
     """The start time of the last completed erasure pass.

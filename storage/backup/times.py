@@ -6,8 +6,9 @@ counts as wrong depends on what the clock does next:
 
 - If the clock runs on normally, point 8 counts as right. Point 7 was written while the clock was ahead.
 - If the clock jumps forward past 15:00, point 7 counts as right. Point 8 was written while the clock was behind.
-- If the clock jumps forward and later back again by about five hours, point 8 counts as right after all. The clock was
-  ahead twice. That happens when a broker with a wrong clock occasionally becomes the writer.
+- If the clock jumps forward past 15:00 and later jumps five hours back again, point 8 counts as right after all. The
+  clock was ahead during two separate periods. That happens when a broker with a wrong clock occasionally becomes the
+  writer.
 
 A point with a wrong time gets the time of the next correct point, so it never seems older than it really is. A restore
 to a given time therefore never includes later records, and no point expires early.
@@ -69,11 +70,11 @@ def dates_order_points(latest: PointHeader, tolerance_ms: int) -> bool:
 
 
 def _valid_steps(steps: Sequence[ClockStep]) -> list[ClockStep]:
-    """Returns the clock's backward jumps (`steps`), without the corrections that turned out to be wrong.
+    """Returns a copy of `steps`, the clock's backward jumps, with `end` cleared wherever it was set by mistake.
 
-    Suppose that the clock jumps back by five hours, and later forward again. The forward jump looks like a correction,
-    and is stored as the step's `end`. If the clock then jumps back by about five hours once more, the forward jump was
-    an error too. This function then clears `end`.
+    Suppose that the clock jumps back by five hours, and later jumps forward again. The clock now seems to be right
+    again, so the step's `end` is set to the first backup point after the forward jump. If the clock then jumps back by
+    about five hours once more, the forward jump was itself an error. This function then clears the first step's `end`.
     """
     valid: list[ClockStep] = []
     later = None

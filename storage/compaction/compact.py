@@ -201,10 +201,12 @@ def group_segments(
     A group must fit into one segment even if compaction removes nothing. So the group must stay within a segment's
     limits on bytes, index entries and relative offsets.
 
-    If a log has lost its last segment files, their offsets may now belong to a placeholder segment with one empty batch
-    (`storage/damage/lost_ends.py`). `lost_ends` has the end offset of each placeholder. An operator may later put the
-    lost files back in its place. So a placeholder is never merged with other segments, whose records would then be
-    overwritten or overlapped. Kafka's counterpart: Cleaner.groupSegmentsBySize.
+    A placeholder segment is never merged. A placeholder stands in for lost segment files, and has one empty batch that
+    covers their offsets (`storage/damage/lost_ends.py`). An operator may later restore the lost files, which overwrites
+    the placeholder. After a merge, the restored files would overwrite or overlap real records. `lost_ends` has the end
+    offset of each placeholder.
+
+    Kafka's counterpart: Cleaner.groupSegmentsBySize.
     """
     groups: list[list[SourceSegment]] = []
     size = offset_entries = time_entries = 0

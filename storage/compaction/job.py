@@ -38,10 +38,10 @@ class CompactionJob(msgspec.Struct, frozen=True, kw_only=True):
     `segments`.
     """
     later_aborted: list[AbortedTransaction]
-    """The aborted transactions that have records below `end_offset`, but whose markers are at or after it.
+    """The aborted transactions that begin before `end_offset`, and whose abort markers are at or after `end_offset`.
 
-    They come from `log.aborted_transactions(end_offset, end_offset)`. All other aborted transactions are read from the
-    segments' own indexes.
+    An aborted transaction is listed only in the index of the segment that has its marker. So the compaction pass cannot
+    find these transactions in the indexes of `segments`, where it finds all the others.
     """
     live_producers: dict[int, tuple[int, int]]
     """The epoch and the last data offset of each producer in the log's producer state, by producer id.

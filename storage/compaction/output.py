@@ -1,7 +1,7 @@
 """Writes a cleaned segment that will replace others: NNN.log.cleaned, and the indexes beside it.
 
-Output is buffered, so that a log of small batches costs few writes. Kafka's counterpart:
-LocalLog.createNewCleanedSegment, and LogSegment for the rest.
+Output is buffered, so that a log of small batches costs few writes. Kafka's counterparts:
+LocalLog.createNewCleanedSegment creates the segment, and LogSegment writes it.
 """
 
 from __future__ import annotations
@@ -98,10 +98,10 @@ class CleanedSegment:
         return self._buffer[self._used :]
 
     def places(self) -> memoryview:
-        """Returns the array in which the caller describes each batch that it has written into the free buffer space
-        from `room()`.
+        """Returns the free part of the array from which the segment's indexes are built.
 
-        Each batch takes three numbers: its size, last offset and largest timestamp.
+        The caller writes batches into `room()`. For each batch, the caller also writes three numbers into this array:
+        the batch's size, last offset and largest timestamp.
         """
         return self._places_view[_PLACE_NUMBERS * self._places_count :]
 

@@ -175,8 +175,8 @@ class RecordFilter:
         This is only for batches that were converted from an old message format. They have no producer sequences, so
         their offset range can safely change.
 
-        Two kinds of batches are returned unchanged: an empty batch, and the last batch of the compaction pass, which
-        preserves the log's offsets. Kafka's cleaner does shrink the last batch.
+        An empty batch is returned unchanged. So is the last batch of the compaction pass, because the compacted part of
+        the log must still end at the same offset. Kafka's cleaner does shrink the last batch.
         """
         if not batch.records_count or batch.next_offset == self._job.end_offset:
             return batch.buffer

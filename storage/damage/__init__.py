@@ -5,14 +5,14 @@ ARCHITECTURE.md follows a repair from beginning to end. The modules use these te
 - A *gap* is a range of offsets without batches. It need not be damage, because compaction leaves gaps too.
 - A *defect* is a range of offsets with some evidence of damage.
 - A *hole* is a defect whose records are certainly damaged or missing. Reads stop there.
-- A *doubt* is a defect that may be harmless. It is served, and compared with other replicas.
+- A *doubt* is a defect that may be harmless. Reads continue, and the range is compared with other replicas.
 - The *recovery point* is the offset below which a log is known to be synced. A crash cannot explain damage below it.
 - The *manifest* lists the synced segments of each log, so that a deleted one is noticed (storage/manifest.py).
 
 What a log knows about its damage:
 
     holes.py             the kinds of evidence, and the table of what follows from each
-    state.py             missing offsets that are no holes, and the progress of a repair
+    state.py             offsets that seem to be missing but do not stop reads, and the progress of a repair
     unconfirmed_tail.py  the last batch after a crash, if its offset or leader epoch may be wrong
 
 Finding damage:
@@ -29,6 +29,6 @@ Repairing it:
 
     segment_copy.py      copies a segment, and fills its holes with another replica's batches
     segment_merge.py     does that for a compacted log, whose replicas differ
-    lost_ends.py         lets the only replica continue without its first or last segments
+    lost_ends.py         accepts the loss of a log's first or last segments, if there is no other replica
     leftover_segments.py moves away the segments that an earlier copy has left
 """

@@ -71,8 +71,11 @@ class BatchChain:
         self.next_offset = base_offset
         """The offset after the last valid batch so far."""
         self.position = 0
-        """The file position at which the scan continues. A caller may check the batches in `buffered` itself. It must
-        then advance `position` and `next_offset` past those batches.
+        """The file position at which the scan continues.
+
+        The property `buffered` has the bytes from this position on that have already been read. A caller may take
+        batches from those bytes and validate them without this scanner. The caller must then advance `position` and
+        `next_offset` past those batches.
         """
         self._file = TolerantReader(file, size)
         self._size = size

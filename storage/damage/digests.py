@@ -30,10 +30,11 @@ Replicas send each other their digests, of 8 bytes each. With this minimum, that
 size.
 """
 RANGE_BYTES_MAX: Final = 64 << 20
-"""The maximum number of log bytes that one digest covers.
+"""The upper limit for the target number of log bytes per digest. `choose_shift` rounds the target up, so a digest can
+cover about twice as much.
 
-Sometimes two replicas' stored digests cannot be compared, for example because one replica has not read those batches.
-The replicas must then reread the batches. This maximum limits that extra reading.
+Two replicas cannot always compare an offset range by its digest. For example, one replica may have no digest for the
+range yet. Both replicas must then read the range's batches again, and smaller ranges mean less reading.
 """
 WHOLE_LOG_SHIFT: Final = 63
 _MASK: Final = 2**64 - 1

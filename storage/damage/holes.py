@@ -46,14 +46,15 @@ class Verdict(Enum):
     loss.
     """
     COMPARE = auto()
-    """The log is served as it is, and the suspect offset range is compared with other replicas. The range is repaired
-    if another replica has a record at every offset of the range.
+    """The records may be damaged or missing, but the evidence is weak. Reads continue, and the node compares the offset
+    range with other replicas. If another replica has a record at every offset of the range, the node repairs its own
+    log.
     """
     REPORT = auto()
     """The offsets are only reported as missing, and no repair is started.
 
-    They lie before the log's start or after its end, so a follower needs only normal replication. If this replica
-    becomes the leader, it reports the loss.
+    The missing offsets lie before the log's start or after its end, not inside the log. A follower needs no repair for
+    that, because normal replication fetches what it needs. If this replica becomes the leader, it reports the loss.
     """
 
 

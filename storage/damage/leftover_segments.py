@@ -100,9 +100,8 @@ class LeftoverSearch:
         )
 
     def _set_covered_aside(self, names: Sequence[str]) -> bool:
-        """Moves away each segment that overlaps the previous segment, and returns whether any was moved.
-
-        Such an overlap arises if compaction has merged the two segments, and a stale copy of the second one remains.
+        """Moves away each segment that compaction has already merged into the previous segment. Returns whether any
+        segment was moved.
         """
         bases = sorted({base_offset for base_offset, suffix in segment_files(names) if suffix in (LOG, TIME_INDEX)})
         sizes = dict(self._manifest.sizes)

@@ -83,11 +83,11 @@ class DamageSearch:
             self._outdated += manifest.without_end
 
     def is_gap_a_hole(self, segment: Segment) -> bool:
-        """Whether an offset gap after this closed segment means that records were lost, because the segment's file is
-        missing or incomplete.
+        """Whether missing offsets at the end of this closed segment count as damage during crash recovery.
 
-        Crash recovery normally blames missing records beyond the recovery point on the crash. If the result is True,
-        recovery marks them as damage instead.
+        Records above the recovery point may not have been synced before a crash. So recovery normally does not treat
+        their absence as damage. The result is True if there is evidence of another cause: the segment's file is
+        missing, or is an outdated copy.
         """
         base_offset = segment.base_offset
         return base_offset in self.lost or (base_offset in self._outdated and not segment.is_marked_unsealed())
@@ -95,8 +95,8 @@ class DamageSearch:
     def mark_lost_segments(self, segments: Sequence[Segment], synced: range, now_ms: int) -> None:
         """Creates an empty placeholder file for every segment whose file was lost.
 
-        These are the segments in `self.lost`. The manifest (the saved segment list) may name further segments whose
-        files are gone. Those segments get a placeholder too, and are added to `self.lost`.
+        Some lost segments are already in `self.lost`. This method looks for more by comparing the manifest (the saved
+        segment list) with the files on disk, and adds them to `self.lost`.
         """
         sizes = {each.base_offset: each.size for each in segments}
         manifest = self._manifest or LogManifest()
@@ -132,11 +132,12 @@ class DamageSearch:
         Only damage that begins below the offset `synced_end` is stored. Damage at later offsets may just be a write
         that a crash interrupted, which recovery truncates.
 
-        `end_offset` is the offset at which the segment should end. Pass None if the segment may have had unsynced
-        records, because its end is then unknown.
+        `end_offset` is the offset at which the segment should end. Pass None if that offset is unknown because a crash
+        may have lost the segment's unsynced records.
 
-        If the batches end before `end_offset`, that normally is no damage, because compaction may have removed the last
-        records. Set `is_short` if those records are known to be lost.
+        A segment may end before `end_offset` without being damaged, because compaction may have removed its last
+        records. Set `is_short` if the caller knows that the last records were lost. The missing offsets then count as
+        damage.
         """
         if self._manifest is None:
             return

@@ -71,8 +71,8 @@ def _has_wrong_index_ends(segment: Segment, size: int, end_offset: int, max_time
     loaded from damaged index files.
 
     `size`, `end_offset` and `max_timestamp` describe the verified part of the segment. More batches may have been
-    appended since the verification. Index entries for those batches are accepted if they point beyond the verified
-    part.
+    appended since the verification, so the indexes may have entries from `end_offset` on. Such an entry counts as wrong
+    if its file position is below `size`, or its timestamp is not above `max_timestamp`.
     """
     offsets = segment.offset_index.tail
     times = segment.time_index.tail

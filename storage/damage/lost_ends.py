@@ -7,9 +7,9 @@ all new consumers if the first segments are lost, and all producers if the last 
     first segments    the log starts after them, as if retention had deleted them
     last segments     an empty batch takes their offsets, so that none is assigned twice
 
-The empty batch is in a file with the same name as the lost segment, and later records go to a new segment. So if an
-operator puts the lost file back, only the empty batch is overwritten. This does not hold if compaction has merged the
-segment with others.
+An operator may later put a lost last segment's file back. To make that safe, the empty batch is alone in a file with
+the lost file's name, and new records go to the next segment. The returned file then overwrites only the empty batch.
+This protection ends when compaction merges the empty batch's segment with other segments.
 
 A loss is accepted only for files that are missing or truncated. Damaged or unreadable bytes might still be recovered,
 so reads keep stopping at them. `broker/repair/single_replicas.py` decides which logs may accept a loss. Everything here

@@ -62,12 +62,16 @@ def find_lost_segments(
 def find_absent_segments(
     files: ReadableFiles, directory: str, sizes: Mapping[int, int], listed: Iterable[int], synced: range
 ) -> list[int]:
-    """Finds segments that are in the manifest (the saved segment list), but are missing from the log's folder. Returns
+    """Finds segments that are in the manifest (the saved segment list), but whose file is missing or empty. Returns
     their base offsets.
 
     `listed` are the base offsets in the manifest. `sizes` maps the base offset of each existing file to its size.
-    `synced` is the range of offsets that the log is known to have on disk. A missing segment is ignored if it lay
-    outside `synced`, or if the segment before it now covers its base offset.
+    `synced` is the range of offsets that the log is known to have on disk.
+
+    A missing segment is not reported in two cases:
+
+    - The segment lay outside `synced`.
+    - The preceding segment now extends beyond the missing segment's base offset.
     """
     present = sorted(each for each, size in sizes.items() if size)
     absent = []
@@ -113,9 +117,10 @@ def find_shortened_segments(
 ) -> list[int]:
     """Returns the base offsets of the closed segments that have lost their last batches.
 
-    `sizes` are the base offsets and file sizes in the saved list of segments (the manifest). After a crash, pass the
-    recovery point as `synced_end`. Later segments are then skipped: their indexes may date from before a truncation,
-    and would make them look shortened.
+    `sizes` has a (base offset, file size) pair for each segment in the saved list of segments (the manifest).
+
+    Segments that extend beyond the offset `synced_end` are not checked. After a crash, set `synced_end` to the recovery
+    point. Beyond that point, an index may date from before a truncation, and would make its segment look shortened.
     """
     if any(name.endswith(SWAP) for name in names):
         return []
@@ -130,15 +135,17 @@ def find_shortened_segments(
 
 
 def find_outdated_segments(files: ReadableFiles, directory: str, names: Sequence[str], from_offset: int) -> list[int]:
-    """Detects records that were lost because a compacted log was copied while the node ran. Returns the base offset of
-    the segment before each such loss. Only the segments from `from_offset` on are checked.
+    """Finds the segments that were copied just before compaction replaced them, and returns their base offsets.
 
-    Suppose that `cp` has copied the `.log` file of segment A. Compaction then merges A and the next segment, B, into a
-    new A. The copy ends up with the old A and without B, and the gap looks like ordinary compaction.
+    This can happen if someone copies a compacted log while the node runs. Suppose that `cp` has copied the `.log` file
+    of segment A. Compaction then merges A and the next segment, B, into a new A. The copy ends up with the old A and
+    without B. B's records are lost, but the gap looks like ordinary compaction.
 
     A's time index reveals the loss, because `cp` reaches that file only after the merge. The copied index is either
-    missing, or does not match the old A. The saved list of segments (the manifest) would reveal the loss too, but only
-    below the recovery point.
+    missing, or does not match the old A.
+
+    Only the segments from `from_offset` on are checked. Below the recovery point, this check is not needed: the saved
+    list of segments (the manifest) shows that B is missing.
     """
     present = set(names)
     ends = dict(pairwise(base_offsets_of(names)))
@@ -158,11 +165,12 @@ def _is_shortened(
 ) -> bool:
     """Whether the segment file has lost its last batches.
 
-    The check uses the segment's indexes and its previously recorded size (`stored_size`).
+    An index entry that points beyond the file's last batch suggests such a loss. But indexes have no checksum, and the
+    entry may simply be damaged. So an entry counts only if both of its fields point beyond the last batch. The fields
+    are offset and position in the offset index, and timestamp and offset in the time index.
 
-    An index entry that points beyond the file's last batch suggests such a loss. But indexes have no checksum, so one
-    field of the entry could simply be damaged. Both fields must therefore point beyond the last batch: the offset, and
-    the position or timestamp.
+    `stored_size` is the file's size as recorded earlier. If that size is known, it is checked instead of the time
+    index.
     """
     prefix = f"{directory}/{file_name(base_offset, '')}"
     path = prefix + LOG

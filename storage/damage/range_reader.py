@@ -52,8 +52,10 @@ class RecordHash(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Whether the record's offset is known to be correct.
 
     No checksum covers a batch's base offset. So the offset counts as correct only if the batch adjoins the previous or
-    the next batch without an offset gap. Always False for records in old message formats, because compaction converts
-    them.
+    the next batch without an offset gap.
+
+    Always False for a record in an old message format. Compaction converts such records to the current format, so
+    another replica may have the same record in a different format.
     """
 
 

@@ -108,9 +108,12 @@ class SegmentCopy:
         """Marks `offsets` as still damaged in the copy. These offsets are the part of the damaged range `hole` that no
         other replica could supply.
 
-        The file needs invalid bytes at that place, or the next scan would take the missing offsets for an ordinary gap.
-        So the old damaged bytes are copied, or else a batch header with an invalid magic value is written. Zeros would
-        be invalid too. But another release might serve them to clients, and librdkafka crashes on them.
+        The copy needs invalid bytes in place of these offsets. Otherwise the next scan would take the missing offsets
+        for an ordinary gap. The first unrepaired part of `hole` gets the old segment's damaged bytes, if there are any.
+        In all other cases, this method writes a batch header with an invalid magic value.
+
+        Zeros are not used as the invalid bytes. Another release of Barnabas might serve zeros to clients, and
+        librdkafka crashes on them.
         """
         new = self.new
         position = new.size

@@ -12,8 +12,8 @@ bring a deleted key back, in two ways:
    the earlier records would stay in effect. So the merge also removes the earlier batches that the source no longer
    has.
 
-The second rule is risky, because it removes intact batches: the source may have lost those batches instead of
-compacting them away. So that rule applies only to the offsets that `find_dependent_offsets` returns.
+Removing intact batches is risky, because the source may have lost those batches instead of compacting them away. So the
+merge removes batches only at the offsets that `find_dependent_offsets` returns.
 """
 
 from __future__ import annotations
@@ -66,8 +66,11 @@ class SegmentMerge:
     def __init__(self, old: Segment, copy: SegmentCopy, dependent: range, clean_end: int) -> None:
         """Prepares the merge of one segment.
 
-        Within the offsets `dependent`, a local data batch is dropped if the source replica does not have it.
-        `clean_end` is the offset up to which this log is compacted. The tombstones below it have already taken effect.
+        `dependent` is the range of offsets that a lost tombstone or transaction marker may have applied to. In that
+        range, the merge drops each local data batch that the source replica does not have.
+
+        This log is compacted up to the offset `clean_end`, so the tombstones below that offset have already taken
+        effect.
         """
         self._holes = old.holes
         self._copy = copy

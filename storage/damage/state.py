@@ -25,12 +25,14 @@ class DamageState:
     missing: Defect | None = None
     """The most recently found range of offsets that seems to be missing.
 
-    The evidence is too weak to stop reads, so readers skip these offsets.
+    Unlike a hole (`Segment.holes`), this range is not certainly damaged. So a read does not fail at the range, but
+    continues with the next available record.
     """
     _missing_until = 0
     shared_gaps: frozenset[int] = frozenset()
-    """The end offsets of the offset gaps that all replicas have. Such gaps come from compaction, for example, or from
-    an accepted loss of records.
+    """The offset gaps that all replicas have, each identified by its end offset.
+
+    Such a gap can come from compaction, or from an accepted loss of records.
     """
     is_being_merged = False
     """Whether a repair has begun to merge another replica's batches into this compacted log."""
@@ -52,8 +54,8 @@ class DamageState:
     def note_missing(self, defect: Defect, local_start_offset: int) -> None:
         """Records that the log seems to lack a range of offsets.
 
-        The broker's repair service later reports the range to the operator, or first checks whether other replicas have
-        those records.
+        The broker's repair service later reports the range to the operator. If the defect's verdict is COMPARE, the
+        service first looks for the records on the other replicas.
         """
         assert defect.verdict is not Verdict.HOLE, defect
         self._missing_until = max(defect.end_offset, local_start_offset + 1)
@@ -62,12 +64,12 @@ class DamageState:
     def find_missing(self, log_start_offset: int) -> Defect | None:
         """Returns the range of offsets that seems to be missing from the log, or None.
 
-        A missing range is not reported forever:
+        A range is normally returned until the log start offset reaches the range's end. By then, the records would have
+        been deleted anyway.
 
-        - Normally it is reported until the log start offset reaches the range's end. By then, the records would have
-          been deleted anyway.
-        - If the range was already below the log's start when it was found, it is reported until the log start offset
-          next advances.
+        That rule would hide a loss of the log's first segments, because the log then already starts at the range's end.
+        So a range is also returned until the log start offset passes the `local_start_offset` that `note_missing` was
+        given.
         """
         return self.missing if log_start_offset < self._missing_until else None
 

@@ -76,7 +76,8 @@ class SegmentVerification:
         self.has_wrong_entries = False
         """Whether the offset index or the time index contradicts the batches.
 
-        If damaged or missing records were found (`holes`), ignore this value and the results about transactions.
+        This value is reliable only if `holes` is empty, that is, if no records are damaged or missing. The same goes
+        for `aborted` and `open_transactions`.
         """
         self.aborted: list[AbortedTransaction] = []
         self.open_transactions: dict[int, int] = {}
@@ -93,9 +94,9 @@ class SegmentVerification:
 
         `open_at_start` has the first offset of each transaction that is open at the segment's start, by producer id.
 
-        Retention or compaction may have removed a transaction's first batches. That transaction's index entry then has
-        a lower first offset than the scan finds. Such an entry is accepted if `may_be_removed(first_offset)` returns
-        True.
+        An index entry may point to a batch that no longer exists. For example, the entry says that a transaction starts
+        at offset 10, but the transaction's first remaining batch is at 15. The entry is accepted if
+        `may_be_removed(10)` returns True, meaning that retention or compaction may have removed offset 10.
         """
         self.open_transactions = dict(open_at_start)
         self._stored_aborted = {each.last_offset: each for each in stored}

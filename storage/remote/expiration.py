@@ -93,9 +93,9 @@ def _log_segments(
 def obsolete_segments(partition: RemotePartition, lineage: Lineage, start_offset: int) -> Iterator[RemoteSegment]:
     """Yields the completely uploaded remote segments below the log start offset, oldest first.
 
-    Within one log, leader epochs never decrease. Suppose that a segment lies below `start_offset`, but ends with a
-    higher epoch than the log has at `start_offset`. That segment cannot be from this log. It may be part of another
-    replica's log, and is skipped.
+    Segments that cannot belong to this log are skipped. For example, the log has leader epoch 5 at `start_offset`, and
+    a segment below that offset ends with epoch 7. Epochs never decrease within a log, so that segment may be part of
+    another replica's log.
     """
     if not lineage.epochs:
         return

@@ -1,9 +1,12 @@
-"""Closes upload connections that have been idle for too long, so that obstore retries their requests.
+"""Detects stalled uploads to an object store, and closes their connections. The client library, obstore, then retries
+the requests.
 
-obstore's read timeout runs from the start of a request, also while the body is sent. That timeout would abort every
-large upload on a slow link. So large uploads get a long timeout, and a thread watches the kernel's byte counters to
-detect stalls instead. Watching the counters needs Linux, and a process whose TCP connections all go to object stores.
-The thread may also close an idle pooled connection, which does no harm.
+obstore has a read timeout, but that timeout includes the time spent sending the request's body. It would abort every
+large upload on a slow link. So large uploads get a long timeout, and a thread detects stalls by watching the kernel's
+byte counters for each connection.
+
+This works only on Linux, and only in a process whose TCP connections all go to object stores. The thread may also close
+an idle pooled connection, which does no harm.
 """
 
 from __future__ import annotations

@@ -218,8 +218,8 @@ class RemotePartition:
         - Its id is not in `skipped`.
         - All of its records belong to this log, according to the log's leader epochs (`lineage`).
 
-        The last rule is for new followers, which start their local log at the end of a remote segment. They cannot
-        start after records that are not part of the log.
+        The last rule exists because a new follower starts its local log at the end of a remote segment. If the segment
+        ended with records that the log does not have, the follower would continue from the wrong history.
         """
         for segment in self.ending_from(offset):
             if offset > limit or segment.end_offset - self._longest > offset:

@@ -76,12 +76,13 @@ def _is_deleted(segment: RemoteSegment, lineage: Lineage) -> bool:
 def _trace_back(
     finished: Sequence[RemoteSegment], lineage: Lineage, start_offset: int, local_start: int
 ) -> tuple[list[tuple[int, int]], int]:
-    """Walks backwards through the log's remote segments, beginning at the local start offset.
+    """Finds how far back the remote segments extend the local log, and which leader epochs they add.
 
-    The walk stops at the first gap, or at `start_offset`.
+    The search goes backwards from `local_start`, one remote segment at a time. It stops at the first gap, or at
+    `start_offset`.
 
-    Returns (the log's leader epochs, the lowest offset reached). Missing epochs are filled in from the visited
-    segments.
+    Returns (epochs, the lowest offset reached). The epochs are (leader epoch, start offset) pairs. They combine the
+    epochs in `lineage` with the epochs of the segments that were found.
     """
     longest = max((each.end_offset - each.start_offset for each in finished), default=0)
     backwards = list(reversed(lineage.epochs_between(local_start, lineage.end_offset + 1)))

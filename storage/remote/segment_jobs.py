@@ -47,9 +47,9 @@ if TYPE_CHECKING:
 INDEX_ENTRIES_MAX: Final = 4096
 """The maximum number of entries cached for one remote index. A larger index is thinned out evenly.
 
-This lets the default cache hold the indexes of about a thousand full segments instead of sixteen. With fewer entries, a
-search has to scan up to 256 KB of batches. But those bytes are in a block of the segment that the read must download
-anyway.
+Thinning lets the default cache hold the indexes of about a thousand full segments instead of sixteen. In return, a
+lookup in a thinned index has to scan up to 256 KB of batches. But those batches are in a block of the segment that the
+read must download anyway.
 """
 
 Index: TypeAlias = OffsetIndex | TimeIndex | transaction_index.TransactionIndex

@@ -94,10 +94,11 @@ def plan_configs(paths: Iterable[str], cluster: Snapshot, tree: Tree) -> Plan:
 def _pending_changes(path: str, there: Config, noted: Config, known: Config | None) -> Alter | None:
     """Returns the request that applies a tool's edits of a config znode to the cluster, or None if none is needed.
 
-    - `there` is the znode's current content.
-    - `noted` is the bridge's copy of what the znode held before. The differences to `there` are the tool's edits.
-    - `known` has the cluster's settings, or is None if the bridge has not read them yet. Edits that the cluster already
-      has are left out of the request.
+    The tool's edits are the differences between the znode's current content (`there`) and the bridge's copy of the
+    previous content (`noted`).
+
+    `known` has the cluster's settings, or is None if the bridge has not read them yet. Edits that the cluster already
+    has are left out of the request.
     """
     changes = {key: value for key, value in there.items() if noted.get(key) != value}
     deletions = [key for key in noted if key not in there]

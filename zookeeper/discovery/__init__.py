@@ -4,12 +4,17 @@ The result is an ordinary KRaft cluster. ZooKeeper holds only two things. The *r
 and its nodes' addresses; every node also has a copy on disk. A *presence* is an ephemeral znode that announces one
 running process. Start with `serving.py`.
 
-    before the node   serving.py ─── disk.py, connection.py ─→ starting.py (pure): found, join, wait or refuse
-                                  └─ settings.py: roles, the controller's listener
-    beside the node   roster_sync.py ─ connection.py ─→ running.py (pure): keep the roster, stand aside, stop
-                                  │                                        or continue alone
-                                  ├─ auto_voters.py: the leader chooses the voters
-                                  └─ bridge_runner.py: the leader runs the bridge for old tools
+Before the node starts, `serving.py` uses these modules:
+
+- `disk.py` and `connection.py` read the node's disk and ZooKeeper.
+- `starting.py` (pure) decides whether to create a cluster, join one, wait, or refuse to start.
+- `settings.py` chooses the node's roles and the controller's listener.
+
+While the node runs, `roster_sync.py` uses `connection.py` and these modules:
+
+- `running.py` (pure) decides whether to update the roster, write nothing, stop, or continue as the only voter.
+- `auto_voters.py` lets the quorum leader choose the voters.
+- `bridge_runner.py` lets the quorum leader run the bridge for old tools.
 
 Three rules prevent a split cluster:
 

@@ -33,11 +33,12 @@ class BridgeRunner:
         self._logged_reason = ""
 
     def ensure(self, session: int) -> None:
-        """Starts the bridge's thread unless it is running.
+        """Starts the bridge's thread if it is not running, and restarts it if `session` has changed. Within one
+        session, starts are at least `AGAIN_S` apart.
 
-        `session` counts the ZooKeeper sessions that the node has opened. The node opens a new session after a failure,
-        because ZooKeeper may have lost its data and would then reject the old client (see connection.py). The bridge's
-        own client has the same problem, so the thread is restarted whenever `session` changes.
+        If ZooKeeper loses its data, it rejects the clients that were connected before (see connection.py). So after a
+        failure, the node opens a new ZooKeeper session. `session` counts these sessions. The bridge's thread has a
+        separate ZooKeeper client, and the restart replaces that client too.
         """
         is_recent = time.monotonic() - self._began_s < AGAIN_S
         if self._thread is not None and session == self._session and (self._thread.is_alive() or is_recent):

@@ -107,8 +107,8 @@ class RosterSync:
     async def _poll(self) -> bool:
         """Polls ZooKeeper once, and acts on the result.
 
-        Returns False if the next poll should come sooner than normal. That is the case shortly after the node's start,
-        while this node is not ready or other nodes are waiting to start.
+        Returns False to ask for an early next poll, if this node is not ready or other nodes are waiting to start.
+        After the first `HURRY_S` seconds of this task, the result is always True.
         """
         view = View()
         try:

@@ -1,15 +1,15 @@
 """Decides a running node's next step, from its role in the quorum and the contents of ZooKeeper.
 
-This module does no I/O. The next two paragraphs describe the unusual situations that it handles.
+This module does no I/O. It also handles two unusual situations.
 
-A second cluster appears. ZooKeeper loses its data while the running cluster cannot reach it. A node with an empty disk
-then finds no cluster in ZooKeeper, and founds a second one. If the original cluster reconnects within ten minutes, the
-second cluster's nodes stop, and keep their data. If it reconnects later, both clusters keep running.
+In the first situation, ZooKeeper loses its data while the running cluster cannot reach it. A node with an empty disk
+then sees no cluster in ZooKeeper, and creates a second cluster. If the original cluster reconnects within ten minutes,
+the second cluster's nodes stop, and keep their data. If it reconnects later, both clusters keep running.
 
-Two of three voters come back with empty disks, so no leader can be elected. After 10 s, the third voter makes itself
-the only voter. Its log may lack the latest metadata changes, which are then lost. A broker that has already applied
-those changes stops. After a restart, that broker uses the remaining voter's metadata, and marks any topics that are
-missing from it as stray.
+In the second situation, two of three voters come back with empty disks, so no leader can be elected. After 10 s, the
+third voter makes itself the only voter. Its log may lack the latest metadata changes, which are then lost. A broker
+that has already applied those changes stops. After a restart, that broker uses the remaining voter's metadata, and
+marks any topics that are missing from it as stray.
 """
 
 from __future__ import annotations
@@ -25,9 +25,10 @@ from zookeeper.discovery.starting import is_taken, why_abandoned, why_not_beside
 LEADERLESS_S: Final = 10.0
 """How long a node waits for Raft to elect a leader, before it concludes that no election can succeed."""
 YOUNG_MS: Final = 10 * 60_000
-"""The age up to which a new cluster shuts down if an older cluster returns to the same ZooKeeper path.
+"""How long after its creation a cluster can still be stopped as a mistake.
 
-Such a new cluster is a mistake: a node with an empty disk founded it while the older cluster could not reach ZooKeeper.
+Suppose that ZooKeeper loses its data while a cluster cannot reach it. A node with an empty disk then creates a second
+cluster at the same ZooKeeper path. If the original cluster reconnects within this time, the second cluster stops.
 """
 
 
@@ -103,8 +104,8 @@ def _update_roster(own: NodeState, view: View, roster: Roster) -> Roster:
 def _beside_other(own: NodeState, view: View, theirs: Roster) -> Step:
     """Decides what a running node does if ZooKeeper holds the member list of a different cluster.
 
-    This can happen while our cluster cannot reach ZooKeeper: a node with an empty disk may then found a new cluster by
-    mistake.
+    For example, ZooKeeper loses its data while this node's cluster cannot reach it. A node with an empty disk then sees
+    no cluster in ZooKeeper, and creates a new cluster by mistake.
     """
     ours = own.known
     is_mistake = own.was_listed and max(ours.founded_ms, own.now_ms - YOUNG_MS) < theirs.founded_ms
@@ -116,12 +117,13 @@ def _beside_other(own: NodeState, view: View, theirs: Roster) -> Step:
 
 
 def _lost_majority(own: NodeState, view: View, roster: Roster) -> dict[int, str]:
-    """Returns the other voters if all of them have lost their disks, and this node is the only voter with data.
+    """Checks whether this node is the only voter that still has its data.
 
-    The result maps their node ids to their old directory ids. In any other situation, the result is empty.
+    If so, returns the old directory ids of the other voters, by node id. Otherwise returns an empty dict. The result is
+    also empty until the quorum has had no leader for `LEADERLESS_S`.
 
-    The metadata log and ZooKeeper each have a list of the voters, and either list may be outdated. So all other voters
-    in both lists must have lost their disks.
+    The metadata log and ZooKeeper each have a list of the voters. Either list may be outdated, so the check must
+    succeed for both lists.
     """
     is_voter = own.voters.get(own.node_id) == own.presence.directory
     if not is_voter or own.leaderless_s < LEADERLESS_S or any(each.leads for each in view.others):

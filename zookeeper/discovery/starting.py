@@ -56,8 +56,8 @@ class FoundCluster(NamedTuple):
     delays: int = 1
     """How long the node waits before it founds the cluster, as a multiple of the normal wait.
 
-    The wait gives nodes that have data from an existing cluster time to appear. It starts over if a poll of ZooKeeper
-    leads to a different decision.
+    Other nodes may still have the data of an existing cluster, and the wait lets them appear first. The wait starts
+    over if a poll of ZooKeeper leads to a different decision.
     """
 
 

@@ -58,8 +58,8 @@ class Departure(NamedTuple):
     `barnabas migrate zookeeper` prints this status in place of a migration plan. A new plan could be wrong, because
     ZooKeeper has only the metadata from the time of the migration, and the KRaft nodes may have run since.
 
-    KRaft nodes do not register in ZooKeeper, so the command looks for them at the old brokers' addresses. If something
-    responds at the address of a broker that is not registered in ZooKeeper, the command takes it for a KRaft node.
+    To find running KRaft nodes, the command connects to the old brokers' addresses. It skips the old brokers that are
+    currently registered in ZooKeeper. Any server that responds at a remaining address counts as a KRaft node.
     """
 
     since: str

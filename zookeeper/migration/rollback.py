@@ -160,8 +160,9 @@ def user_nodes(
 ) -> Iterator[tuple[str, bytes]]:
     """Yields (path, data) for the config znode of each user, client or IP address that has quotas or SCRAM credentials.
 
-    Quotas and credentials may have been deleted after the migration. Their existing znode is then yielded too, so that
-    the rollback also deletes them in ZooKeeper. Settings that are neither quotas nor credentials stay in the znode.
+    The znodes that already exist are always yielded too. For example, a user's quota may have been deleted after the
+    migration. That user's znode is yielded without the quota, so that the rollback deletes the quota in ZooKeeper as
+    well. Settings that are neither quotas nor credentials stay in the znode.
     """
     configs: dict[str, dict[str, str]] = {}
     for path, _ in entities(tree):

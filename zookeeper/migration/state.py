@@ -42,7 +42,7 @@ def is_claimed(tree: Tree) -> bool:
 
 
 def is_claimed_with(tree: Tree, content: bytes) -> bool:
-    """Whether the /controller znode has the JSON in `content`.
+    """Whether a migration has written the /controller znode, and the znode's JSON data matches `content`.
 
     A field that is missing from the znode is not compared, because older Barnabas versions wrote fewer fields.
     """

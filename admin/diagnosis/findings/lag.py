@@ -108,8 +108,8 @@ def _describe_backlog(backlog: Backlog, snapshot: Snapshot) -> Finding:
 def find_undecided(snapshot: Snapshot) -> Iterator[FindingKey]:
     """Yields the keys of the findings about consumer lag for which there is not enough data yet.
 
-    A group's coordinator judges the lag from samples of the group's offsets. If it has only just begun sampling, it may
-    not report a problem that still exists. So `doctor --watch` must not treat these findings as resolved.
+    A group's coordinator judges the lag from samples of the group's offsets. Shortly after it begins sampling, it can
+    miss a problem that still exists. So `doctor --watch` must not treat these findings as resolved.
     """
     yield from ((kinds.GROUP_STUCK, "", each.group) for each in snapshot.backlogs)
     for each in snapshot.lags:

@@ -1,6 +1,6 @@
 """Reports the information that `doctor` could not collect.
 
-It also shows the values that this release does not understand, which brokers of a later release may report.
+A broker of a later release may send status values that this release does not know. This module reports those too.
 """
 
 from __future__ import annotations

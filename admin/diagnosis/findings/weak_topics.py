@@ -1,11 +1,11 @@
-"""Finds topics that are less durable than the defaults of a cluster from `barnabas init`.
+"""Finds topics that are less durable than the cluster's defaults. Only clusters set up by `barnabas init` are checked.
 
 A topic is not reported if the operator has accepted its lower durability. Each topic has its own finding. That way,
 `doctor --watch` sends an alert for a newly affected topic even while other topics are already reported.
 
-If the nodes have different defaults, topics are compared with the least durable default. For example, while a cluster
-is being expanded, a new node may default to three replicas and the original node to fewer. Topics are not expected to
-have three replicas until `cluster grow` has run.
+The nodes may have different defaults, and then the least durable default counts. For example, a newly added node may
+default to three replicas, while the original node still defaults to one. Topics with one replica are then not reported
+until `cluster grow` has run.
 """
 
 from __future__ import annotations
@@ -75,10 +75,10 @@ def _read_numbers(snapshot: Snapshot, key: str) -> list[int]:
 
 
 def _find_missing_minimum(snapshot: Snapshot, defaults: _Defaults) -> Iterator[Finding]:
-    """Reports that barnabas.topic.min.replicas is not set, if the cluster's topics default to three or more replicas.
+    """Advises the operator to set barnabas.topic.min.replicas, which older releases of `barnabas init` did not set.
 
-    The key is missing in clusters that an older release of `barnabas init` has set up. An operator who wants no minimum
-    can set it to 1, which is not reported.
+    The advice is given only if topics default to three or more replicas. An operator who wants no minimum can silence
+    the advice by setting the key to 1.
     """
     if defaults.replicas >= _GROWN_REPLICAS and any(MIN_REPLICAS in each.default_keys for each in snapshot.brokers):
         yield Finding(

@@ -1,8 +1,9 @@
-"""Handles BarnabasBackup, this broker's private API, on a broker listener.
+"""Handles Barnabas's private API on a broker listener. The API is named BarnabasBackup, but is not only for backups.
 
-Each request carries one call. The call's tag names its type, and selects the component that handles it.
+Each request contains one call, such as `CompareReplicas` or `RecopyLog`. A tag in the call names the call's type, and
+decides which component handles the call.
 
-Every call needs ClusterAction, except for the one that reads time series.
+Every call needs the ClusterAction permission, except for `ReadSeries`, which reads time series.
 """
 
 from __future__ import annotations

@@ -20,9 +20,8 @@ def assess_denied_lookup(context: RequestContext, resource: ResourceType, names:
     """Marks a denied Metadata or FindCoordinator request as harmless, if the same connection produces or fetches
     records.
 
-    The authorizer has already put the denials for `names` into the node's table of refused requests, and this function
-    marks those entries. Of a long list, the authorizer records only the first names in sorted order, so only those are
-    marked.
+    The authorizer has already added entries for `names` to the node's table of refused requests. This function marks
+    those entries. If there are many names, only the first `ROWS_PER_KIND` in sorted order have an entry.
     """
     if not context.connection.uses_records:
         context.connection.watch_for_records()

@@ -1,4 +1,6 @@
-"""DescribeDelegationToken (API key 41), versions 1-3: the tokens of some owners, or all that the sender may see.
+"""DescribeDelegationToken (API key 41), versions 1-3: lists the delegation tokens that the sender may see.
+
+If the request names users (`owners`), a token is listed only if one of them is its owner, requester or renewer.
 
 Only brokers serve this API. Kafka's controllers advertise it, but fail its requests. Counterpart:
 KafkaApis.handleDescribeTokensRequest.

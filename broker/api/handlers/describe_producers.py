@@ -1,8 +1,11 @@
 """DescribeProducers (API key 61), version 0: the producers and open transactions of local partitions (KIP-664).
 
 The response has each producer's last sequence number. That number can be too low if compaction has removed the
-producer's real last batch. A follower can add a tagged field to the request, and the leader then also lists the
-producers for which this may have happened (protocol/extensions/certain_sequences.py).
+producer's last batch.
+
+Followers use this API to correct their own producer state, so they need to know which numbers to trust. If a follower
+adds a tagged field to its request, the leader also lists the producers whose number may be too low
+(protocol/extensions/certain_sequences.py).
 
 Counterpart: KafkaApis.handleDescribeProducersRequest, UnifiedLog.activeProducers.
 """

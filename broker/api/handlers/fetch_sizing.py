@@ -14,7 +14,7 @@ from protocol.errors import ErrorCode
 def limit_to_link(max_bytes: int, min_bytes: int, context: RequestContext) -> int:
     """Returns `max_bytes`, lowered to the response size that the consumer's network link can carry.
 
-    Only the connections of distant consumers have such a limit. It is never less than twice `min_bytes`. A response
+    Only distant consumers are limited in this way. `max_bytes` is never lowered below twice `min_bytes`. A response
     holds only whole batches, so with a tighter limit it might not reach `min_bytes`.
     """
     connection = context.connection

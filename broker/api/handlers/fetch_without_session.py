@@ -116,10 +116,11 @@ def _read(
 ) -> _ReadResult | None:
     """Reads the requested partitions. Returns None if the fetch needs the general path.
 
-    A partition is idle if it has no new records. Its response comes from the cache `idle`, without a read.
+    `idle` caches the responses for partitions without new records. A partition in that cache is not read.
 
-    At most `READ_AT_ONCE` partitions are read. If more need reading, the result is None. The idle partitions found so
-    far are still cached, so the next fetch has fewer to read and may stay on the fast path.
+    If more than `READ_AT_ONCE` partitions need reading, the result is None. Even then, this function reads the first
+    `READ_AT_ONCE` partitions to fill the cache, if there is a cache. The next fetch then has fewer partitions to read,
+    and may stay on the fast path.
     """
     if idle is None:
         read = read_partitions(asked, params, context) if len(asked) <= READ_AT_ONCE else None
@@ -170,11 +171,11 @@ def _respond(idle: IdleResponses | None, result: _ReadResult, params: FetchParam
 def _available_bytes(params: FetchParams, replica: Replica, requested: Asked) -> int:
     """Returns how many bytes a waiting fetch could now read from a partition.
 
-    The caller only needs to know whether the fetch has reached `min_bytes` and can stop waiting. If the partition has
-    new records, this function ends the wait in two cases, by returning `min_bytes` instead of their size:
+    The caller only needs to know whether the fetch has reached `min_bytes` and can stop waiting. So the result is not
+    always exact. For a partition with new records, the result is simply `min_bytes` in two cases:
 
     - `min_bytes` is at most 1, so any new record is enough.
-    - The size cannot be measured.
+    - The size of the new records cannot be measured.
     """
     _, _, offset, _, partition_max, _ = requested
     log = replica.log

@@ -1,6 +1,8 @@
-"""JoinGroup (API key 11), versions 0-9: enter a classic group, or its next generation (KIP-62, 345, 394, 559, 814).
+"""JoinGroup (API key 11), versions 0-9: a member joins a classic group, or rejoins it during a rebalance (KIP-62, 345,
+394, 559, 814).
 
-Just after `__consumer_offsets` is created, the request waits briefly until this broker's metadata has that topic.
+If `__consumer_offsets` has only just been created, this broker's metadata may not have that topic yet. The request then
+waits briefly for the topic.
 """
 
 from __future__ import annotations

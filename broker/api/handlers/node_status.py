@@ -52,8 +52,9 @@ def has_access(access: Access, context: AnyContext) -> bool:
 def describe_statuses(keys: Sequence[str] | None, context: AnyContext) -> list[Config]:
     """Returns the DescribeConfigs entries of the node statuses that `keys` select. Raises ApiError.
 
-    The caller must already have authorized the request. The sender normally needs DescribeConfigs on the cluster. If
-    the request asks for one status and nothing else, the sender needs only the permission that this status requires.
+    Before calling this, the DescribeConfigs handler must check that the sender has the DescribeConfigs permission on
+    the cluster. If the request asks for one status and nothing else, the handler may accept that status's own
+    permission (`Status.access`) instead.
     """
     describe = partial(describe_status, context=context, reads_all_kinds=ALL_KINDS_KEY in (keys or ()))
     entries: dict[str, Config] = {}

@@ -1,7 +1,9 @@
-"""InitializeShareGroupState, ReadShareGroupState, WriteShareGroupState, DeleteShareGroupState and
-ReadShareGroupStateSummary (API keys 83 to 87): other brokers call the share coordinator (KIP-932).
+"""Handles the requests that other brokers send to the share coordinator (KIP-932, API keys 83 to 87).
 
-As in Kafka, the response is empty if the request has no group id, or lists a topic that has no partitions.
+These are InitializeShareGroupState, ReadShareGroupState, WriteShareGroupState, DeleteShareGroupState and
+ReadShareGroupStateSummary.
+
+As in Kafka, a request gets an empty response if its group id is empty, or if any of its partition lists is empty.
 """
 
 from __future__ import annotations

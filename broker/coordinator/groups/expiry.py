@@ -3,7 +3,7 @@
 Only unused offsets expire:
 
 - If a group has been empty for the retention time, all its offsets expire.
-- While a group has members, only its offsets in topics without subscribers can expire.
+- While a group has members, an offset can expire only if no member subscribes to the offset's topic.
 - If a group has never had members, each offset expires by its own age.
 
 No offset expires while a classic group rebalances (KAFKA-13636), or while an open transaction has an offset for the
@@ -12,8 +12,9 @@ same group and partition. All relevant timestamps are in the log, so retention i
 This module also removes the committed and pending offsets of deleted topics. If a topic has been recreated, its new
 offsets are kept. They are recognized by their topic id, or by having been written after the deletion.
 
-While a transaction is open, a group can have two offsets in one partition: one from the deleted topic and one from the
-recreated topic. A tombstone would remove both, so the removal waits until the transaction ends.
+A group can have two offsets under the same topic name and partition number. For example, its committed offset belongs
+to the deleted topic, and an open transaction has a pending offset for the recreated topic. A tombstone would remove
+both offsets, so the removal waits until the transaction ends.
 
 Counterparts: cleanupExpiredOffsets and onPartitionsDeleted of OffsetMetadataManager, OffsetExpirationCondition;
 KIP-211.
@@ -163,8 +164,8 @@ class DeletedTopics:
     def remove(self, topics: Mapping[str, Container[Uuid]], end_offset: int) -> None:
         """Starts removing the committed offsets of deleted topics.
 
-        `topics` maps each topic name to the ids of the deleted topics with that name. The zero id matches offsets that
-        were stored without a topic id.
+        `topics` maps the name of each deleted topic to the topic ids that this name has had. Some offsets were stored
+        without a topic id. To remove those offsets too, include ZERO_UUID among the ids.
 
         `end_offset` is a position in the shard's `__consumer_offsets` log. Commits that are stored at or after that
         position are kept, because they may belong to a recreated topic.

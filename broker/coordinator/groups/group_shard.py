@@ -149,8 +149,9 @@ class GroupShard:
     def decode(self, key: Buffer, value: Buffer | None) -> CoordinatorRecord:
         """Decodes a record of the log.
 
-        Some record types are replayed without their value, so only their key is decoded. The `value` field of the
-        result then holds the key as a placeholder, because None would mean a tombstone.
+        For some record types, replay does not need the value, so only the key is decoded. The result's `value` field
+        cannot be None in that case, because None means a tombstone. So the field is filled with the decoded key, as a
+        placeholder.
         """
         if len(key) < _INT16.size:
             raise DecodeError(f"{self.topic_partition} holds a record with a key of {len(key)} bytes")

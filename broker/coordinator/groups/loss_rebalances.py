@@ -9,8 +9,9 @@ committed offset, which can skip records. So not every group rebalances. The fir
 1. A cooperative group never rebalances, because its members would keep their positions anyway.
 2. A group that subscribes to a missing topic does not rebalance, because some clients would assign no partitions.
 3. A group of only Java, librdkafka or franz-go consumers corrects its own positions, and normally does not rebalance.
-   It does rebalance if it has an offset in every partition, but no offset has a leader epoch. Without epochs, the
-   coordinator needs a new generation to tell whether a commit is a position from before the loss.
+   The exception is a group that has committed in every partition, but whose committed offsets all lack a leader epoch.
+   The coordinator cannot tell whether such a commit holds a position from before the loss. A rebalance solves that
+   problem, because commits after the rebalance carry a new generation.
 4. A group that has committed in every partition rebalances at once.
 5. Any other group rebalances only if it has provably read lost records: a committed offset is beyond the log's new end.
    Before the rebalance, the coordinator commits the start offset in each empty partition. It also gives the group time
@@ -85,11 +86,13 @@ class LossRebalances:
         return old if old is not None and old.group is self._classic.groups.get(group_id) else None
 
     def is_ending(self, group_id: str, generation: int | None, loss: Loss) -> bool:
-        """Whether the coordinator has scheduled a rebalance because of `loss`, so that the group leaves `generation`.
+        """Whether a rebalance that was scheduled because of `loss` makes the group's `generation` obsolete.
 
-        `loss` is an event in which a partition's log lost its last records. For example, the rebalance is scheduled in
-        generation 5. The result is then True for generations 0 to 5, even after the rebalance has happened. A
-        `generation` of None stands for the group's current generation.
+        `loss` is an event in which a partition's log lost its last records. Suppose that the coordinator schedules the
+        rebalance while the group is in generation 5. The result is then True for generations 0 to 5, both before and
+        after the rebalance.
+
+        If `generation` is None, the group's current generation is checked.
         """
         old = self._find(group_id)
         if old is None or loss.time_ms < old.since_ms:
@@ -121,8 +124,10 @@ class LossRebalances:
     def _can_reload_offsets(self, group: ClassicGroup) -> bool:
         """Whether a rebalance would make the members continue at their committed offsets.
 
-        This is False in two cases. Members of a cooperative group keep their positions through a rebalance. And while a
-        subscribed topic is missing, some clients assign no partitions at all.
+        The result is False in two cases:
+
+        - The group is cooperative. Its members keep their positions through a rebalance.
+        - A subscribed topic is missing. Some clients would then assign no partitions at all.
         """
         topic_ids = map(self._topics.id_of, group.subscribed_topics or ())
         return group.protocol_name != COOPERATIVE_ASSIGNOR and None not in topic_ids
@@ -150,10 +155,10 @@ class LossRebalances:
     def _check(self, group_id: str, now_ms: int) -> CoordinatorResult[None]:
         """Takes the next step towards a group's pending rebalance.
 
-        The steps are:
+        A rebalance can make the group skip records in partitions that have no committed offset. So the steps are:
 
-        1. Commit the start offset in each empty partition that has no committed offset.
-        2. Wait for the group to commit in the other partitions.
+        1. If such a partition is empty, commit its log start offset for the group.
+        2. If such a partition has records, wait a limited time for the group to commit an offset there.
         3. Start the rebalance.
         """
         old = self._find(group_id)

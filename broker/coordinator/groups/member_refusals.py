@@ -126,9 +126,11 @@ class MemberRefusals:
     def on_admitted(self, applicant: Applicant) -> None:
         """Clears the recorded rejections that are resolved, now that `applicant` has been admitted to the group.
 
-        A rejection is resolved if the rejected client had the same settings as `applicant`. A rejection for lack of a
-        common assignor is also resolved if `applicant` lists all of the rejected client's assignors and more. For
-        example, a client with "range" was rejected, and now one with "range, sticky" is admitted.
+        A rejection is resolved in two cases:
+
+        - The rejected client had the same settings as `applicant`.
+        - The client was rejected for lack of a common assignor, and `applicant` supports every assignor of that client.
+          For example, a client with "range" was rejected, and now a client with "range, sticky" is admitted.
         """
         for cause in _CONFLICTS:
             self._table.forget(_build_key(applicant, cause))

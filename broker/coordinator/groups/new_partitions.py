@@ -96,9 +96,11 @@ class NewPartitionCommits:
     def finish_loading(self) -> Iterator[None]:
         """Schedules commits of offset 0 in recently added partitions, in case the previous coordinator missed them.
 
-        This runs after the shard is loaded. A group is skipped if one of the new partitions is already assigned to it.
-        That group may have started only after the partitions were added, and then `auto.offset.reset` should decide
-        where it begins.
+        This runs after the shard is loaded. The commits are meant for groups that were already running when the
+        partitions were added. For a group that started later, `auto.offset.reset` should decide where to begin.
+
+        If a group's assignment already includes one of the new partitions, the group may have started later. So that
+        group gets no commits in these partitions.
         """
         by_topic = _index_by_topic(self._growth.list_recent())
         for group_id in list(self._store.committed.by_group) if by_topic else ():
@@ -162,9 +164,10 @@ class NewPartitionCommits:
     # ---- writing
 
     def _list_due(self, group_id: str) -> list[AddedPartitions]:
-        """Returns the newly added partitions in which offset 0 may still have to be committed for a group.
+        """Returns the newly added partitions that are scheduled for a commit of offset 0 on the group's behalf.
 
-        A topic is skipped if it has since been deleted, or if the group no longer has offsets in it.
+        Some of these partitions may already have a committed offset. A topic is left out if it has been deleted, or if
+        the group no longer has offsets in it.
         """
         return [
             added

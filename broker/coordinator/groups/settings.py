@@ -13,8 +13,9 @@ from config.node_config import NodeConfig
 _MS_PER_MINUTE: Final = 60 * 1000
 _NEWEST_GROUP_VALUE: Final = 3
 _OLD_GROUP_VALUES: Final = {"2.1": 2, "2.2": 2}
-"""Maps each Apache Kafka release before 2.3 to the version of GroupMetadataValue that is written for it. These releases
-do not know group.instance.id.
+"""The version of GroupMetadataValue to write if an old Apache Kafka release must be able to read it, by release.
+
+Releases before 2.3 need an older version, because they do not know group.instance.id.
 """
 
 

@@ -4,23 +4,23 @@ For example, a member is at offset 100 when its topic is deleted and recreated. 
 OffsetCommit has no topic id, so the commit does not say which of the two topics it means. Apache Kafka stores the
 offset, and the group skips the first 100 records of the new topic.
 
-Members take their positions when a generation (or epoch) of their group begins. Suppose that a subscribed topic is
-deleted during a generation. Whatever that generation then commits under the topic's name is *stale*. The coordinator
+Members fetch their starting offsets when a generation (or epoch) of their group begins. Suppose that a subscribed topic
+is deleted during a generation. Whatever that generation then commits under the topic's name is *stale*. The coordinator
 does three things:
 
-1. It stores the start offset of the new topic in place of a stale offset. If it stored nothing, a member with
-   `auto.offset.reset=latest` would skip records at its next rebalance.
+1. It replaces a stale offset with 0, or with the group's offset in the new topic if there is one. If it stored nothing,
+   a member with `auto.offset.reset=latest` would skip records at its next rebalance.
 2. It ends the generation with a rebalance, once all the deleted topics exist again. It must wait for that, because
    kafka-go and Sarama cannot complete a rebalance while a subscribed topic is missing. They would stop reading their
    other topics too.
 3. It answers OffsetFetch with 0 if the group has no offset in the new topic. This covers a member that did not commit
-   before the rebalance. Only the first generation that reads the new topic gets this answer. The 0 is not stored, or a
-   group that never commits would return to 0 at every restart.
+   before the rebalance. Only the first generation that reads the new topic gets this answer. The 0 is not stored,
+   because a group that never commits would then return to 0 at every restart.
 
-Current versions of Java, librdkafka and franz-go find the start of the new topic by themselves. Their groups skip the
-rebalance if it would reset their positions in other topics (see `_keeps_positions`). But they never skip it if the new
-topic has more partitions than the deleted one. Without the rebalance, the generation continues, and a commit's leader
-epoch shows whether the commit is stale.
+Current versions of Java, librdkafka and franz-go find the start of the new topic by themselves. For a group of such
+clients, the coordinator may skip the rebalance of step 2, so that the group keeps its positions in other topics.
+`_keeps_positions` has the conditions. The generation then continues, and the coordinator recognizes a stale commit by
+its leader epoch.
 """
 
 from __future__ import annotations
@@ -59,10 +59,10 @@ if TYPE_CHECKING:
 
 TOPICS_PER_GROUP_MAX: Final = 1000
 DEFAULT_START_MS: Final = 60_000
-"""After a topic is deleted and recreated, OffsetFetch returns 0 instead of "no offset" for its partitions. It does so
-for this long, counted from the deletion.
+"""How long OffsetFetch returns 0 instead of "no offset" for the partitions of a recreated topic.
 
-The time is limited, because monitoring tools mistake the 0 for a real commit.
+The time starts when the old topic is deleted, and starts again if another of the group's topics is deleted. The time is
+limited, because monitoring tools mistake the 0 for a real commit.
 """
 
 FetchedTopic = OffsetFetchResponse.OffsetFetchResponseTopics
@@ -87,8 +87,10 @@ class _Deletions:
     then.
     """
     has_commits: bool = False
-    """Whether the group is known to commit offsets. Offsets count if they existed when the topic was deleted, or if
-    they were committed before the topic was recreated.
+    """Whether the group is known to commit offsets.
+
+    True if the group had any committed offset when the topic was deleted. A later commit by a member from before the
+    deletion also sets this, unless the group is skipping its rebalance (`_keeps_positions`).
     """
     has_new_partitions: bool = False
     """Whether a recreated topic has partitions that the group's assignment lacks.
@@ -114,8 +116,10 @@ class StaleCommits:
         self.by_group: dict[str, _Deletions] = {}
 
     def finish_loading(self) -> Iterator[None]:
-        """Finds the topics that classic groups still subscribe to, but that no longer exist. These topics count as
-        deleted before this broker became the coordinator.
+        """Finds the topics that classic groups still subscribe to, but that no longer exist.
+
+        Such a topic may have been deleted before this broker became the coordinator. So it is treated like a topic
+        whose deletion this broker has seen.
         """
         for group in list(self._classic.groups.values()):
             if missing := [name for name in group.subscribed_topics or () if self._topics.id_of(name) is None]:
@@ -221,8 +225,12 @@ class StaleCommits:
         """Returns the partitions that a member with `group.protocol=consumer` must not be assigned yet.
 
         After a topic is deleted and recreated, a member may be in the middle of an offset reset (`auto.offset.reset`).
-        So the new topic's partitions are withheld briefly, until the reset has finished. Only partitions with a
-        committed offset are withheld. `ClassicRebalancer.reload_offsets` does the same for classic groups.
+        So the new topic's partitions are withheld briefly, to let the reset finish.
+
+        A partition without a committed offset is not withheld. The group may start reading such a partition at its end,
+        and would then skip the records that arrived during the wait.
+
+        `ClassicRebalancer.reload_offsets` does the same for classic groups.
         """
         image = self._topics.image
         waits = {name: end for name, end in group.resetting_until_ms.items() if 0 < end - now_ms <= RESET_WAIT_MS}

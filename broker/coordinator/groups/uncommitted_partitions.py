@@ -25,8 +25,9 @@ from protocol.ids import TopicPartition, Uuid
 COMMIT_WAIT_MAX_MS: Final = 30_000
 """The maximum time for which the coordinator delays a rebalance so that the members can commit offsets.
 
-The delay is the members' longest session timeout, because they may need that long to reconnect. It is capped because it
-has a cost: records that the members read during the delay are read again after the rebalance.
+Members may need a whole session timeout to reconnect. So the coordinator waits up to the longest session timeout in the
+group, but never longer than this limit. Waiting has a cost: records that the members read in the meantime are read
+again after the rebalance.
 """
 OFFSETS_PER_CHECK_MAX: Final = 1000
 """The maximum number of empty partitions whose start offsets are committed at once. The commits are written as a single

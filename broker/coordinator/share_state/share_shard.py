@@ -97,11 +97,11 @@ class LogPruner:
 
     @property
     def _records_max(self) -> int:
-        """How many new records the shard's log must get before its obsolete records are deleted.
+        """The number of new records in the shard's log that triggers the next pruning (a deletion of obsolete records).
 
-        This is the configured number or four times the number of share partitions, whichever is greater. Before each
-        deletion, every share partition may get a new snapshot. If the number were fixed, those snapshots would fill
-        most of the log in a shard with many share partitions.
+        This is the configured number or four times the number of share partitions, whichever is greater. The number
+        grows with the shard because each pruning may first write a snapshot of every share partition. If a large shard
+        were pruned too often, its log would consist mostly of those snapshots.
         """
         return max(self._settings.records_between_prunings, 4 * len(self._states))
 

@@ -8,18 +8,18 @@
     exchange.py     runs searches with another broker, many in each call
     scrub_pass.py   compares the logs that a pass of the scrubber has read
     differences.py  stores the differences, checks them again, and compares the rest of a log to resolve them
-    service.py      compares the replicas that return
+    service.py      answers other brokers, and compares followers that have rejoined their leader
 
 A *digest* is a checksum of the records in a range of offsets. The scrubber computes digests from the reads that it does
-anyway (`storage/damage/digests.py`). The ranges ignore segment boundaries. A wide range consists of whole narrow
-ranges, and its digest is the sum of their digests. So two replicas can be compared even if they have different
-segments, or use ranges of different widths.
+anyway (`storage/damage/digests.py`). The ranges ignore segment boundaries, so replicas with different segments can be
+compared. Replicas may also use ranges of different widths, because digests add up. For example, the digest of offsets
+0-1023 is the sum of the digests of 0-511 and 512-1023.
 
 Different digests only show where to look. A difference is proven only by two different intact records at the same
 committed offset, so a missing record is never reported as a difference. Nothing here changes a log.
 
-A follower that rejoins its leader is compared without waiting for a scrub, starting with the last batch that it had
-before. docs/internals/repair.md lists what is not compared.
+When a follower rejoins its leader, their logs are compared without waiting for a scrub. The comparison starts at the
+follower's last batch from before it rejoined. docs/internals/repair.md lists what is not compared.
 
 When replicas differ, the operator chooses whose records to keep. Until then, both versions must survive. So any code
 that could destroy a version first asks `ReplicaManager.find_difference`. The only exceptions are truncation and the

@@ -41,8 +41,8 @@ the other broker's id -> proof.
 """
 
 CHECKS_AT_ONCE: Final = 20
-"""The most known differences between replicas that one call of `check_some` checks again. Checking one difference reads
-up to three batches on each replica.
+"""How many stored differences between replicas one call of `check_some` may recheck. Rechecking a difference reads up
+to three batches on each replica.
 """
 SEARCH_BYTES: Final = 32 << 20
 """One call of `search_some` compares about this many bytes of the logs with each other broker. It then saves its
@@ -79,12 +79,11 @@ class Differences:
         offset at which another broker, or a repair, has seen differing records.
         """
         self._reports: dict[Replica, _Report] = {}
-        """The differences that other brokers have reported at offsets which this broker no longer has on its local
-        disk.
+        """Other brokers' reports of differing records, for offsets that this broker has only in tiered storage.
 
-        For example, brokers 1 and 2 differ at offset 100, and this broker has that offset only in tiered storage. It
-        cannot compare the offset itself. But its later records can match only one of those two brokers, so its replica
-        is affected too.
+        For example, the logs of brokers 1 and 2 differ from offset 100 on. This broker no longer has offset 100 on its
+        disk, so it cannot compare that record. But its log cannot agree with both of those logs, so the difference
+        affects this broker's replica too.
         """
         self._checked_epochs: dict[str, int] = {}
         """By partition name, the partition epoch at the time when the difference between that partition's replicas was
@@ -375,9 +374,11 @@ class Differences:
 def _find_rest(replica: Replica, ending: Difference, broker_id: int) -> range:
     """Returns the offsets of this replica that must still be compared with the replica on broker `broker_id`.
 
-    `ending` describes an offset at which the replicas used to differ, and now match. That difference is resolved once
-    the rest of the log matches too. The range is empty in two cases: the comparison with that broker is complete, or
-    the broker got its replica after the comparison began.
+    The replicas used to have different records at one offset, and now match at that offset. The argument `ending`
+    describes this difference, which is resolved once the rest of the log matches too.
+
+    The range is empty if the comparison with that broker is complete. It is also empty if that broker was not yet a
+    replica when the comparison began.
     """
     if ending.search_end is None or broker_id not in ending.search_offsets:
         return range(0)

@@ -27,8 +27,8 @@ class QueryKind(IntEnum):
     DIGEST = 1
     RECORDS = 2
     DIFFERENT_RECORD = 3
-    """Asks for the record at an offset where the caller has found that replicas differ. The receiving broker then
-    checks that offset for a difference too.
+    """Asks for the record at an offset where the caller has found that replicas differ. The query also prompts the
+    receiver to compare its own record at that offset with the other replicas.
     """
 
 
@@ -49,9 +49,9 @@ class CompareReplicas(msgspec.Struct, frozen=True, tag=True, omit_defaults=True)
     scrub_rate: int | None = None
     """The rate in bytes per second of the caller's scrub, if a user requested that scrub. None for a scheduled scrub.
 
-    One command may start scrubs on all brokers, with the same rate. The caller then wants the digests from the
-    receiver's new scrub, not older ones. So if the receiver is running a scrub with this rate, it answers `TryLater`
-    until that scrub has computed the digests.
+    One command may start scrubs on all brokers, with the same rate. If the receiver is running a scrub with this rate,
+    it assumes that both scrubs come from the same command. The caller should then get fresh digests. So the receiver
+    answers `TryLater` until its own scrub has computed them.
     """
 
 

@@ -32,8 +32,8 @@ from storage.log import Log
 RANGE_BYTES: Final = 4 << 20
 """The most bytes that a broker reads from its log to answer another broker's comparison query.
 
-The asking broker then reads the same offsets from its own log, where the records may take more space. So the asking
-broker's limit is four times this value.
+The asking broker then reads the same offsets from its own log. The records may take more space in that log, so the
+asking broker may read up to four times `RANGE_BYTES`.
 """
 CALL_BYTES: Final = 16 << 20
 """The most bytes that a broker reads to answer one comparison call, which can hold many queries. The remaining queries

@@ -42,13 +42,17 @@ class DigestComparison(NamedTuple):
 def find_comparable_end(replica: ReplicaFacts, leader_epoch: int, committed_end: int) -> int | None:
     """Returns the offset up to which a replica must have the same records as the leader of `leader_epoch`.
 
-    - If the replica is that leader, all its committed records must match.
-    - The same holds for a follower that has fetched from that leader without diverging. A follower learns the high
-      watermark late. So the result may be as high as `committed_end`, the high watermark that the caller knows.
-    - For any other follower in the ISR, the records below its own high watermark must match.
-    - For any other follower outside the ISR, the result is None. It is also None for every replica in a different
-      leader epoch. After an unclean election or a data loss, even the committed records of these replicas may differ
-      from the leader's.
+    The first case that applies gives the result:
+
+    1. The replica is in another leader epoch: None.
+    2. The replica is the leader, or has fetched from the leader without diverging: the end of its committed records. A
+       follower learns the high watermark late, so the caller passes the high watermark that it knows as
+       `committed_end`. The higher of the two values counts.
+    3. The replica is in the ISR: its own high watermark.
+    4. The replica is outside the ISR: None.
+
+    None means that even the replica's committed records may differ from the leader's, as after an unclean election or a
+    data loss.
     """
     if replica.leader_epoch != leader_epoch:
         return None
@@ -104,8 +108,9 @@ def update_hashes(
 
     - If a broker now has a different record, its hash is replaced.
     - If a broker has no record at the offset, or is no longer in `replicas`, its hash is dropped.
-    - If a broker reports that retention or compaction has removed its record, its hash is kept. Once all brokers report
-      that, the result is empty.
+
+    A broker may instead answer `RemovedRecord`: retention or compaction has removed its record. Its hash is then kept,
+    but only while some other broker with a hash has not given that answer. After that, the result is empty.
     """
     hashes = dict(known)
     for broker_id, result in results.items():
@@ -123,9 +128,9 @@ def mark_removed(result: Result, offset: int, own_difference: int | None) -> Res
     """Returns `RemovedRecord` if retention or compaction has removed a record that differed between replicas. Otherwise
     returns `result`, which is the result of reading this replica at `offset`.
 
-    `own_difference` is the offset at which this replica's record was found to differ, or None. A missing record counts
-    as removed only at that offset, because the replica is known to have had a record there. At any other offset, the
-    replica may never have had a record, for example if its log was freshly copied.
+    A missing record alone does not prove a removal. The replica may never have had the record, for example if its log
+    was freshly copied. So `offset` must also equal `own_difference`, the offset at which this replica was earlier found
+    to have a differing record. `own_difference` is None if there is no such offset.
     """
     is_truncated = isinstance(result, Bounds) and offset >= result.log_end_offset
     is_removed = offset == own_difference and _lacks_offset(result, offset) and not is_truncated
@@ -142,7 +147,7 @@ def is_difference(hashes: Mapping[int, int], own_id: int) -> bool:
     """Whether this broker's record differs from that of another broker. `hashes` maps each broker id to the hash of its
     record.
 
-    A broker does not report a difference between two other brokers, because it could not check that difference again
-    later.
+    If this broker is not in `hashes`, the result is False even if the other brokers disagree. This broker could not
+    recheck such a difference later.
     """
     return own_id in hashes and len(set(hashes.values())) > 1

@@ -1,12 +1,13 @@
-"""Compares the logs that one pass of the scrubber reads with the other in-sync replicas.
+"""Compares this broker's logs with the other in-sync replicas during a scrub.
 
-Each broker has digests (checksums of offset ranges) from its own scrub, so comparing equal logs needs no extra read. If
-the other broker has no digests for a range, what happens depends on the kind of scrub:
+A scrub reads a broker's logs, and computes digests (checksums of offset ranges). Two brokers compare their digests, so
+equal logs need not be read again. The other broker may lack digests for some ranges. What happens then depends on how
+the local scrub was started:
 
-- A scrub that a user requested first waits for the scrub that the same command started on the other broker. If a range
-  still has no digests, both brokers read it again.
-- In a scheduled scrub, both brokers read only short ranges at the ends of a log again. A longer range is compared
-  later, when the other broker scrubs it.
+- By a user's command: the command has also started a scrub on the other broker, and this broker waits for that scrub.
+  If digests are still missing afterwards, both brokers read those ranges and compare them.
+- By the schedule: if only a small part of a log lacks digests, both brokers read that part and compare it. A larger
+  part is compared later, during the other broker's scrub.
 """
 
 from __future__ import annotations

@@ -54,10 +54,11 @@ class Search:
         return self._reads[-1] if self._reads else None
 
     def find_next_offset(self, wanted: range, searched_end: int) -> int | None:
-        """Returns the offset at which the comparison of two replicas must continue, or None if it is complete.
+        """Returns the offset at which the next search must start, or None if all offsets in `wanted` are done.
 
-        `wanted` has all the offsets to compare. A long range takes several searches, and this search was given the
-        offsets up to `searched_end`. If this search has found a differing record, the result is that record's offset.
+        Two replicas are compared over the range `wanted`. A long range is divided among several searches, and this
+        search's part ends at `searched_end`. If this search has found a record that differs between the replicas, the
+        result is that record's offset.
         """
         if self.proof is not None:
             return self.proof.offset

@@ -72,9 +72,11 @@ class CleanerPass:
     def give_up(self, *, for_good: bool = False) -> None:
         """Aborts the compaction pass.
 
-        If a segment is just being swapped in, that swap is normally finished first, even if it has to wait for disk
-        space. Set `for_good` if the log is about to close. The swap then does not wait for disk space. `Log.close` or
-        the node's next start finishes the swap.
+        The pass may be in the middle of replacing old segments with a compacted segment. Normally the pass finishes
+        that replacement first, and waits for disk space if necessary.
+
+        Set `for_good` if the log is about to close. The pass then does not wait for disk space. An unfinished
+        replacement is left to `Log.close` or to the node's next start.
         """
         self._is_last |= for_good
         if not self.is_given_up:

@@ -1,16 +1,16 @@
 """The log cleaner: decides which logs to compact, when, and with how many compactors.
 
 Every log.cleaner.backoff.ms, and after each compaction pass, the cleaner inspects the logs. If a compactor (a child
-process) is free, the cleaner starts a pass on the log with the highest dirty ratio. It then deletes old segments from
-two kinds of compacted logs: those that also have the delete policy, and those whose log start offset has advanced.
+process) is free, the cleaner starts a pass on the log with the highest dirty ratio. The cleaner also deletes old
+segments of a compacted log if the log has the delete policy too, or if its log start offset has advanced.
 
 Inspecting an unchanged log is almost free, because the result is cached until it expires or the log's segments or
 settings change. Disk access runs on executors. Compactors start on demand and exit after a minute without work.
 
 Differences from Kafka:
 
-- A log without new records gets one more pass when its last tombstone has expired. The cleaner waits for the last
-  tombstone, not the first. That way, a regularly compacted log needs no extra passes.
+- Expired tombstones are removed even from a log that gets no new records. The cleaner runs an extra pass for this, but
+  only after all of the log's tombstones have expired. That way, a regularly compacted log needs no extra passes.
 - A log whose pass fails is skipped for a while as uncleanable, and the cause is logged once. Kafka skips such a log
   until the broker restarts.
 

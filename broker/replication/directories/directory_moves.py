@@ -193,9 +193,12 @@ class DirectoryMoves:
         partition has no current log.
 
         A crash between the two renames at the end of a move leaves only the future log, which is complete by then. But
-        the current log can also be missing because its directory is unavailable, and the future log may then be
-        incomplete. So this method does nothing if any log directory is offline, or if this node no longer has the
-        replica's directory. `assigned` is the id of the replica's directory, according to the metadata.
+        the current log can also be missing because its log directory is unavailable. The future log may then be
+        incomplete. So this method does nothing in two cases:
+
+        - Any log directory is offline.
+        - None of this node's log directories has the id `assigned`. That id is the replica's directory according to the
+          metadata.
 
         Returns the adopted log, or None if nothing was adopted. Raises StorageError if the future log cannot be
         renamed.
@@ -386,8 +389,11 @@ class DirectoryMoves:
         replica.replace_log(future)
 
     def _complete_replacement(self, replica: Replica, current: Log, future: Log, failure: Exception | None) -> bool:
-        """Completes the move after the old log, `current`, has been renamed. `failure` is the error from syncing the
-        old log's directory, if any. Returns whether the future log has replaced the old log.
+        """Completes a move by giving the future log the partition's name. Returns whether the future log has replaced
+        the old log, `current`.
+
+        The caller has already renamed the old log, and has tried to sync that rename to the disk. If the sync failed,
+        `failure` is its error.
         """
         directories, name = self._directories, replica.topic_partition
         if isinstance(failure, StorageError) and not isinstance(failure, TransientStorageError):

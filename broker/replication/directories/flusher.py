@@ -159,11 +159,11 @@ class Flusher:
         return None
 
     def _flush_alone(self, replica: Replica, up_to: int | None) -> None:
-        """Flushes one log immediately, instead of with the next group of logs.
+        """Flushes one log by itself, as soon as a write to that log has ended.
 
-        Logs are normally flushed in groups, and a log's flush can begin only between two writes. In a slow directory, a
-        busy log is being written almost all the time, so it would miss one group after another. So when a log has
-        missed its group, this method is called as soon as the current write ends.
+        Logs are normally flushed together in rounds. A round has to skip a log that is being written at that moment. On
+        a slow disk, a busy log is being written almost all the time, and later rounds would skip it too. So a skipped
+        log is flushed by this method instead.
         """
         log = replica.log
         if log.failure is not None or replica.is_stopped:

@@ -37,10 +37,11 @@ While a directory is marked, its writes run on a thread. There, a small write ta
 the event loop, so the mark should end soon.
 """
 WAITS_SAMPLE_S: Final = 0.001
-"""How long a reading of `ThreadWaits` is reused on the event loop.
+"""How long the event loop caches its thread's wait counters (`ThreadWaits`).
 
-`ThreadWaits` has the counters that show whether a write waited for the disk or for a CPU. Reading them takes longer
-than a small write, so they are not read before every write. The measured wait is then wrong by at most this time.
+The counters are compared before and after a write, to learn whether the write waited for the disk or for a CPU. Reading
+the counters takes longer than a small write, so the values from before a write may come from the cache. That adds an
+error of at most `WAITS_SAMPLE_S` to the measured wait.
 """
 STRETCH_S: Final = 0.005
 """The longest time that a slow log directory's thread works on its queue before it reports the results to the event
@@ -189,8 +190,10 @@ class DirectoryThread:
     def _do(self, works: tuple[_Work, ...]) -> tuple[list[WorkResult], float]:
         """Runs work items in order on the directory's thread. It stops early once STRETCH_S has passed.
 
-        Returns the results of the items that ran, and a duration in seconds. If some items were slow because they
-        waited for the disk, the duration is how long the last of them took. Otherwise it is 0.
+        Returns two values:
+
+        - the results of the items that ran;
+        - the duration in seconds of the last item that was slow because of the disk, or 0 if no item was.
         """
         outcomes: list[WorkResult] = []
         slow_s = 0.0

@@ -10,8 +10,8 @@ class CopyProgress:
     """Tracks when a follower must next ask the leader which of a log's producers are still active."""
 
     end_offset: int | None = None
-    """When the follower's log reaches this offset, the follower will ask the leader which producers are still active.
-    None if no such request is planned.
+    """The log end offset at which the follower will next ask the leader which producers are still active. None if no
+    such request is planned.
     """
     producer_count: int = 0
     """The number of producers that the follower's log had when the follower last asked the leader about its

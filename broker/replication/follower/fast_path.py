@@ -48,8 +48,9 @@ class FastFetchLoop:
         self._slow = slow
         self._quota = quota
         self._sync_deadlines: Deadlines = {}
-        """The dictionary of timeouts in which this loop registered itself when it last began to wait for a sync. The
-        loop is still waiting as long as it is a key in the dictionary. Removing the key cancels the timeout.
+        """The timeout queue that `Timeouts.add` returned for the latest wait for a sync.
+
+        `self` is a key in this dictionary only while the fast path is waiting. Removing the key cancels the timeout.
         """
         self._advanced: list[FetchState] = []
         self.fetches = 0

@@ -62,10 +62,10 @@ fetch.
 """
 SHORTEST_WAIT_S: Final = 0.01
 WAIT_GROWTH: Final = 0.1
-"""A fetch's maximum wait, as a fraction of the time since partitions were last added to the fetcher. For example, two
-seconds after an addition, a fetch waits at most 200 ms.
+"""How fast the `max_wait_ms` of fetches grows after partitions were added to the fetcher.
 
-The wait starts short because more partitions often follow soon, and a waiting fetch would delay them.
+When partitions are added, more partitions often follow soon. A fetch that is waiting at the leader would delay them. So
+the wait starts short, and grows by this many seconds per second. For example, the wait is 200 ms after two seconds.
 """
 REMOTE_LOOKUPS_MAX: Final = 8
 SYNC_WAIT_S: Final = 1.0

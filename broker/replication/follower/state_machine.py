@@ -21,10 +21,13 @@ with its new last epoch, until the logs agree.
 Syncs: a fetch acknowledges all records below its offset. With flush.messages=1, a follower must therefore sync its
 records before it fetches past them (`own_end_offset`). What happens during that sync depends on the partition:
 
-- A partition is *awaited* if this replica is in the ISR or about to join it, so that producers wait for the replica.
-  The next fetch waits for the sync of such a partition, and lists the partition first.
-- Any other partition leaves the fetch session until its sync is done, so that it delays no producer. Part of each
-  request is reserved for these partitions, so that they are not starved.
+- If this replica is in the ISR or about to join it, producers wait for the replica. The partition is then called
+  *awaited*. The next fetch waits until the partition is synced.
+- A partition that is not awaited leaves the fetch session during its sync, so that the sync delays no producer. The
+  partition is added to the session again afterwards.
+
+One request can add only a limited number of partitions to the session. Awaited partitions have priority, but a share of
+the limit is reserved for the other partitions, so that they are not starved.
 
 Backlogs: a partition that has old records to copy moves to a second connection, which has its own state machine
 (`misplaced`, `adopt`). The partition moves back once it has reached the leader's high watermark. So it always joins the
@@ -65,8 +68,9 @@ NAMED_AT_ONCE: Final = 80
 After a failover, adding thousands at once would block both brokers for a long time. So new partitions are spread over
 consecutive requests.
 
-Partitions that are already in the session do not count, and their new fetch offsets are always sent. Producers are
-waiting for those offsets, and without the offsets the leader would send the same records again.
+The limit does not apply to partitions that are already in the session. Their new fetch offsets are always sent at once,
+for two reasons. A new fetch offset acknowledges records, and producers wait for that acknowledgement. Also, a leader
+that still had the old fetch offset would send the same records again.
 """
 CATCHING_UP_SHARE: Final = 0.25
 """One fetch adds at most `NAMED_AT_ONCE` partitions to the session. This fraction of that limit is reserved for
@@ -90,12 +94,16 @@ class PartitionRequest(msgspec.Struct, gc=False):
 
 
 class FollowerSession:
-    """The follower's side of a fetch session (KIP-227). Tracks the partitions that the leader has in the session, and
-    the changes to them.
+    """The follower's side of a fetch session (KIP-227). Tracks which partitions are in the session, and the fetch
+    parameters last sent for each partition.
 
-    The first request is full and asks for a session; later ones list only changed and forgotten partitions. After a
-    lost or inconsistent response the two sides may differ. So the next request is full again, and names the old session
-    for the leader to close. Pure. Counterpart: FetchSessionHandler.
+    The first request is a full request: it lists all partitions, and asks the leader for a session. Later requests list
+    only the partitions that have changed or are leaving the session.
+
+    After a lost or inconsistent response, the follower and the leader may disagree about the session's contents. So the
+    next request is a full request again. It carries the old session's id, so that the leader can close that session.
+
+    The class does no I/O. Counterpart: FetchSessionHandler.
     """
 
     def __init__(self) -> None:
@@ -299,9 +307,10 @@ class FetchState:
         """Whether the leader may be waiting for this replica before it advances the high watermark. Producers then wait
         for the replica too.
 
-        A leader starts waiting for a replica before the metadata shows that replica in the ISR. So the flag is set as
-        soon as a response shows that the replica's fetch offset had reached the leader's high watermark. The flag is
-        cleared if the replica is still behind the high watermark after appending a response.
+        The leader starts waiting as soon as the replica has caught up, before the metadata shows the replica in the
+        ISR. So the follower derives this flag from the high watermark in each fetch response. The flag is set if the
+        request's fetch offset was at or above that high watermark. The flag is cleared if the log still ends below that
+        high watermark after the response's records were appended.
         """
         self.key: FetchKey = (replica.topic_id, replica.topic_partition.partition)
         self.leader_epoch = leader_epoch
@@ -312,11 +321,11 @@ class FetchState:
         first response.
         """
         self.had_backlog = False
-        """Whether the replica was behind the leader's high watermark before the last response.
+        """Whether the replica was behind the leader's high watermark at the start of the last completed fetch.
 
-        If so, that response was probably large, and producers kept writing while it was transferred. The replica now
-        seems to have caught up, but the leader may have many new records. So the next fetch still uses a large size
-        limit.
+        The response to such a fetch is probably large, and producers keep writing during its transfer. So the leader
+        may have many new records, even if the replica has reached the high watermark in that response. The next fetch
+        therefore still uses a large size limit.
         """
         self.has_matched = False
         """Whether a fetch has succeeded since the last truncation, which shows that the log has not diverged from the
@@ -370,9 +379,9 @@ class FetchState:
     def has_backlog(self) -> bool:
         """Whether the replica is catching up: it has old records to fetch, and no producer waits for it.
 
-        After a crash, a replica may have to fetch its last batches again to verify them (`unconfirmed`). That also
-        counts as old records to fetch, because the response includes everything written since the crash, and so may be
-        large.
+        After a crash, a replica may have to fetch its last batches again to verify them (`unconfirmed`). Those batches
+        count as old records too. The reason is that the response may be large: it also has the records written since
+        the crash.
         """
         return not self.is_awaited and (bool(self.lag) or self.unconfirmed is not None)
 
@@ -540,8 +549,8 @@ class FetcherStateMachine:
     def awaits_sync(self) -> bool:
         """Whether the next fetch must wait until a log has been synced.
 
-        If producers wait for some of this fetcher's replicas (`is_awaited`), only the syncs of those replicas delay the
-        fetch. If producers wait for none of the replicas, any pending sync delays the fetch.
+        The fetch must wait for the sync of an awaited partition (`is_awaited`). The syncs of other partitions count
+        only if this fetcher has no awaited partition at all. In that case, waiting delays no producer.
         """
         if not self._unsynced:
             return False
@@ -703,11 +712,12 @@ class FetcherStateMachine:
             self._unsynced[key] = None
 
     def continue_with(self, request: FetchRequest, advanced: list[FetchState]) -> bool:
-        """Reuses `request` as the fast path's next fetch, by writing the new fetch offsets into it. `advanced` are the
-        partitions whose fetch offsets have moved.
+        """Turns the previous fetch request, `request`, into the fast path's next request, in place.
 
-        Returns False, and changes nothing, if records must be synced first, or if a partition outside `advanced` has
-        changed.
+        `advanced` lists the partitions that have a new fetch offset. Those offsets are written into `request`.
+
+        Returns False, and changes nothing, if a log is waiting for a sync to disk, or if a partition outside `advanced`
+        has changed.
         """
         if self._unsynced or len(self._changed) != len(advanced):
             return False

@@ -71,10 +71,13 @@ def take_positions(
 
 
 def _keeps_consumer(host: FetchHost, replica: Replica, params: FetchParams, offset: int) -> bool:
-    """Whether this broker is sure to keep serving the partition to the consumer, at least until the replica changes.
+    """Whether the consumer can keep fetching this partition from this broker, without being redirected.
 
-    The result is False if the broker might have to redirect the consumer, for example to a follower in the consumer's
-    rack. The partition must then not be marked as idle, because fetches skip idle partitions.
+    The result is False if a redirect might become necessary, for example to a follower in the consumer's rack. The
+    partition must then not be marked as idle, because fetches skip idle partitions and would miss the redirect.
+
+    Only the replica's current state matters here. When that state changes, the replica makes an idle partition active
+    again (`session_state.py`).
     """
     state = replica.state
     if not state.is_leader:

@@ -8,9 +8,9 @@ of the limits (KIP-74), so a client always makes progress. How far a partition i
 - A follower reads up to the log end offset. Its fetch offset acknowledges all earlier records.
 
 A follower can be in sync for some partitions and far behind in others. That backlog must not displace the records that
-producers wait for. So the follower's out-of-sync partitions together get at most half of a response. There is one
-exception: the first partition with data may fill its `partition_max_bytes`, if that is less than the request's
-`max_bytes`.
+producers wait for. So the follower's out-of-sync partitions together get at most half of a response. Only the first
+partition with data may exceed that half, up to its `partition_max_bytes`. For this exception, `partition_max_bytes`
+must be less than the request's `max_bytes`.
 
 The response also tells a client where its log has diverged (KIP-595), and whether its leader epoch is too old or too
 new (KIP-320).
@@ -60,9 +60,9 @@ COPIED_BYTES_MAX: Final = 16 * 1024
 LOOKUPS_MAX: Final = 256
 """The most index lookups on disk that one fetch performs.
 
-Each lookup opens a segment file, and the number of open files is limited. With more lookups, the files opened first
-could be closed again before the fetch reads them. Also, the data of more partitions would probably not fit in the
-response anyway.
+Each lookup opens a segment file. At its limit of open files, the node closes the least recently used file. So too many
+lookups could close the files of earlier lookups before the fetch has read them. Besides, the data of more partitions
+would probably not fit in the response.
 """
 
 # Shared by all responses that do not set them; nothing ever changes these.
@@ -146,17 +146,18 @@ class FetchResult:
         self.remaining_bytes = remaining_bytes
         """The number of bytes that may still be added to the fetch response."""
         self.backlog_bytes = remaining_bytes // 2
-        """In a response to a follower, the bytes that are left for the partitions in which that follower is out of
-        sync.
+        """How many more bytes a response to a follower may contain for the follower's out-of-sync partitions.
 
-        Together, these partitions get half of the response's size limit. That keeps them from displacing the in-sync
-        partitions, whose records producers are waiting for.
+        Together, these partitions get half of the response's size limit. The rest is reserved for the in-sync
+        partitions, because producers are waiting for those records to be replicated.
         """
         self.responses: PartitionResponses = []
         self.size = 0
         self.has_records = False
-        """Whether the response is known to contain a whole, non-empty batch. This is tracked only by `_fit_to_records`,
-        for a response that the broker has made smaller because the consumer's network link is slow.
+        """Whether `_fit_to_records` has found a whole, non-empty batch for this response.
+
+        That function runs only for a consumer on a slow network link. In other fetches this stays False, even if the
+        response has records.
         """
         self.is_urgent = False
         """Whether the fetch must be answered without waiting. That is so if a partition has an error, a diverging
@@ -329,8 +330,9 @@ _REFUSED_UNREAD: Final = frozenset(
         ErrorCode.TOPIC_AUTHORIZATION_FAILED,
     }
 )
-"""The partition errors for which Kafka's fetch response has an empty list of aborted transactions. For errors that
-occur while reading the log, Kafka sends null instead.
+"""The errors that reject a partition of a fetch before its log is read.
+
+For these errors, Kafka sets `aborted_transactions` in the response to an empty list. For other errors, it sends null.
 """
 
 
@@ -454,12 +456,12 @@ def _fit_to_records(
     result: FetchResult,
     wait: bool,
 ) -> int:
-    """Returns a partition's byte limit, adjusted so that the partition returns at least one whole batch with records,
-    or nothing.
+    """Adjusts a partition's byte limit so that the consumer gets either a whole, non-empty batch or no data at all.
+    Returns the new limit.
 
-    On a slow link, the broker sends smaller responses than the client asked for, and `max_bytes` is the reduced limit.
-    In a compacted log, that limit may cover only an empty batch and part of the next batch. Some clients, such as
-    KafkaJS, advance only when they get records, so they would fetch the same bytes forever.
+    On a slow link, the broker lowers the limit that the client asked for. `max_bytes` is the lowered limit. In a
+    compacted log, it may cover only an empty batch and part of the next batch. Some clients, such as KafkaJS, advance
+    only when they get records, so they would fetch the same bytes forever.
 
     For the first partition with records, the limit is therefore raised as far as needed, within the client's own
     limits. A later partition whose batch does not fit gets the limit 0, and is read first in the next fetch.
@@ -559,7 +561,8 @@ def records_at(log: Log, file: File, position: int, size: int) -> Any:
 
 
 def _missing_end(log: Log, end_offset: int) -> bytes:
-    """Returns an empty batch that ends just before `end_offset`, for a log whose last batches compaction has removed.
+    """Returns an empty batch that ends just before `end_offset`. It is needed if compaction has removed the last
+    batches of the log.
 
     A reader advances only past offsets for which it gets a batch. Without the empty batch, followers and consumers
     would not reach the end of the log until another record is appended. Apache Kafka's cleaner leaves such a batch in

@@ -5,12 +5,13 @@ Such a consumer lists all its partitions in every request, mostly with the same 
 partition has nothing to read, the connection caches that partition's response and reuses it. The cache entry is
 registered with the replica, like an idle partition of a fetch session (`session_state.py`).
 
-A waiting fetch does not watch the replicas whose responses are cached. It still cannot miss a change, because a replica
-that changes does three things in this order:
+A fetch that waits for records normally subscribes to changes of all its replicas (`DelayedFetch.watch`). For a replica
+with a cached response, the subscription is put off until the replica changes. The fetch cannot miss that change,
+because the replica acts in this order:
 
 1. It drops the cache entry.
-2. It makes the consumer's waiting fetch, if any, watch the replica.
-3. It notifies the fetches that watch it.
+2. It subscribes the consumer's waiting fetch, if there is one.
+3. It notifies all subscribed fetches.
 """
 
 from __future__ import annotations

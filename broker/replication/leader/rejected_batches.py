@@ -60,10 +60,10 @@ A producer always begins a round of retries with the oldest batch that it still 
 because a late request from a broken connection looks the same.
 """
 AWAITS_SPLIT: Final = ErrorCode.NOT_ENOUGH_REPLICAS
-"""The error for the batches that follow a producer's first batch, if that first batch was rejected as too large.
+"""The error code that makes a producer retry its later batches while it splits its first batch.
 
-The producer may be splitting the first batch, and the later batches must wait for its parts. This error code is used
-because every client retries on it, and knows from it that nothing was written.
+If a producer's first batch is rejected as too large, the producer may split the batch and resend the parts. The later
+batches must not overtake these parts. Every client retries after this error code, and knows that nothing was written.
 """
 REFUSALS_MAX: Final = 10_000
 
@@ -100,9 +100,9 @@ class _Rejection:
         """Records that another batch of the producer was rejected. `sequence` is the batch's first sequence number.
 
         The broker waits for the producer to resend its oldest rejected batch (`first`), but the producer may have
-        dropped that batch. A producer begins each round of retries with the oldest batch that it still has. So if
-        `BEGINNINGS` rounds in a row begin with `sequence`, the earlier batches are gone. The broker then waits for
-        `sequence` instead.
+        dropped that batch. A producer begins each round of retries with the oldest batch that it still has. For
+        example, batches 1 to 3 were rejected, and the producer now keeps resending only 2 and 3. After several such
+        rounds in a row (`BEGINNINGS`), the broker gives up on batch 1 and waits for batch 2.
         """
         if not _is_behind(sequence, self._latest):
             self._beginnings = self._beginnings + 1 if sequence == self._beginning else 1

@@ -215,18 +215,21 @@ class FetchSession:
         return sorted((self.active | self.unsent).values(), key=_RANK)
 
     def count_read(self) -> None:
-        """Counts one more fetch of this session. Fetches skip idle partitions, so the fetch metrics of those partitions
-        are updated later from this count.
+        """Counts one more fetch of this session.
+
+        A fetch skips the idle partitions, and does not update their fetch metrics. `IdlePartition.note_fetches` later
+        uses this count to add the skipped fetches to those metrics.
         """
         self.reads += 1
         for key in self.unsent:
             self.idle[key].counted_reads += 1
 
     def drop_sent(self) -> None:
-        """Removes from `unsent` the partitions whose high watermark is in the fetch response that was just built.
+        """Updates `unsent` after a fetch response has been built.
 
-        `unsent` has the idle partitions whose new high watermark the client has yet to receive. A partition stays in it
-        if its high watermark has advanced again since the response was built.
+        `unsent` has the idle partitions whose new high watermark the client has yet to receive. A partition is removed
+        if the response has its current high watermark. A partition stays if its high watermark has advanced again
+        meanwhile.
         """
         for key, partition in list(self.unsent.items()):
             if partition.high_watermark == self.idle[key].replica.log.high_watermark:
@@ -234,8 +237,9 @@ class FetchSession:
 
 
 class IdlePartition(msgspec.Struct, eq=False):
-    """A partition of a fetch session in which the client has nothing new to read, so that fetches skip it. The
-    partition's replica calls `wake` when fetches must read the partition again. Implements `IdleReader`.
+    """A partition that a fetch session skips, because the client has already read all its available records.
+
+    The partition's replica calls `wake` when fetches must read the partition again. Implements `IdleReader`.
     """
 
     session: FetchSession

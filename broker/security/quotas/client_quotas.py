@@ -78,12 +78,11 @@ class Limits:
         id).
         """
         self._others_by_user, self._others_by_client_id = False, True
-        """Whether clients without a limit have their usage counted by user, by client id, or by both. This affects only
-        the metrics.
+        """Two flags that say how the usage of clients without a limit is grouped: by user, by client id, or by both.
+        The grouping affects only the metrics.
 
-        If all configured limits are of one kind, these clients are counted in the same way as the clients with limits.
-        For example, if there are only per-user limits, they are counted by user. If there are several kinds of limit,
-        they are counted by client id.
+        If all configured limits are of one kind, the grouping follows that kind. For example, with only per-user
+        limits, usage is grouped by user. With several kinds of limit, usage is grouped by client id.
         """
 
     def change(self, entity: QuotaEntity, quotas: Mapping[str, float]) -> None:

@@ -4,7 +4,8 @@ A throttled client achieves its quota on average, as long as its requests are sm
 requests have two effects, both as in Apache Kafka:
 
 - A consumer that fetches a full second's quota in each request stays 10 % below its quota.
-- A consumer never receives a batch that is larger than its quota for all sample windows together.
+- A consumer never receives a batch that exceeds its quota for the whole measured period. For example, with a quota of
+  1 MB/s and 11 sample windows of one second, a batch of 12 MB is never delivered.
 
 This module reads no clock: the caller passes the time. Counterpart: Rate, TokenBucket, Avg, QuotaUtils.throttleTime.
 """

@@ -1,14 +1,15 @@
 """Alternative metric names, as produced by other common JMX exporter rules and other reporters.
 
-An alias is another name for the same Kafka MBean, so it has the same samples. The USUAL aliases are always on the
-`/metrics` page. The other aliases would double the page's size, so they need `metrics.names=all`:
+An alias is another name for the same Kafka MBean, so it has the same samples. There are five naming styles. The USUAL
+style is always on the `/metrics` page. The other styles would double the page's size, so they need `metrics.names=all`.
 
-    USUAL      unchanged names (`bytesinpersec`): Confluent's jmx-monitoring-stacks, Grafana's mixin, and the
-               additions of the exporter's example kafka-kraft-3_0_0
-    reporter   Strimzi's metrics reporter: meters keep PerSec and are counters (`bytesinpersec_total`)
-    bitnami    Bitnami's chart: the attribute comes last (`activecontrollercount_value`)
-    oldest     the exporter's own example for Kafka 0.8.2, where a log's metrics lack the name of the bean
-    cased      the table's rules and those of USUAL without lowercaseOutputName (`BrokerTopicMetrics_BytesInPerSec`)
+    USUAL      The MBean's name in lower case (`bytesinpersec`). Used by Confluent's jmx-monitoring-stacks, Grafana's
+               mixin, and the rules that the JMX exporter added in its example file kafka-kraft-3_0_0.
+    reporter   Meters keep PerSec and are counters (`bytesinpersec_total`). Used by Strimzi's metrics reporter.
+    bitnami    The MBean's attribute comes last (`activecontrollercount_value`). Used by Bitnami's chart.
+    oldest     A log's metrics lack the MBean's type (`kafka_log_size`). Used by the exporter's example for Kafka 0.8.2.
+    cased      The names from `table.py` and USUAL, with their capitals kept (`BrokerTopicMetrics_BytesInPerSec`).
+               The exporter produces these names if lowercaseOutputName is off.
 """
 
 from __future__ import annotations

@@ -4,10 +4,12 @@ If this broker has an in-sync replica of a partition, the high watermark from th
 other partitions, the leaders get a consumer-style ListOffsets request. The cost is bounded, regardless of the scrape
 rate and the leaders' behaviour:
 
-    a response         is cached for FRESH_S, so that scrapes in quick succession share it
-    a request          has at most PARTITIONS_AT_ONCE, which a leader handles without yielding; one at a time per leader
-    a scrape           waits at most WAIT_S for all leaders together
-    a silent leader    is skipped for AGAIN_S; one that refuses connections costs nothing
+- A response is cached for FRESH_S, so that scrapes in quick succession share it.
+- A request names at most PARTITIONS_AT_ONCE partitions. A leader can answer that many in one turn of its event loop.
+- Each leader gets one request at a time.
+- A scrape waits at most WAIT_S for all leaders together.
+- A leader that does not respond in time is skipped for AGAIN_S. A leader that refuses connections is not skipped,
+  because trying it causes no wait.
 
 Unknown offsets are omitted. Counterpart: kafka_exporter, which queries all partitions this way.
 """

@@ -53,8 +53,11 @@ def run(options: argparse.Namespace) -> int:
 def _local_controller(options: argparse.Namespace) -> Controller | None:
     """Returns the controller to add, as described by the server.properties given with --command-config.
 
-    Returns None if the file is not a controller's, or if that controller has no formatted log directory. Also returns
-    None if the command line names a different controller. The command then uses the file only to log in.
+    In these cases the result is None, and the command uses the file only to log in:
+
+    - The file is not a controller's.
+    - The file's controller has no formatted log directory.
+    - The command line names a different controller.
     """
     node = None if options.command_config is None else node_file(options.command_config)
     if node is None:

@@ -212,10 +212,9 @@ def _wait_until_equal(client: Client, resolved: Mapping[TopicPartition, int], at
 
     `resolved` maps each repaired partition to the offset at which its replicas differed.
 
-    Even after a successful repair, brokers may report a difference at that offset or a later one. Such a report lasts
-    until they have compared the replicas again. So the function keeps waiting as long as the reports change. If they
-    stay the same for a while, it gives up, and records a failure in `attempts` for each partition that is still
-    reported.
+    After a repair, the brokers need time to compare the replicas again. Meanwhile they may still report a difference,
+    at that offset or a later one. Their reports change as the comparison advances. If the reports stop changing for a
+    while, this function gives up. It then records a failure in `attempts` for each partition that is still reported.
     """
     rows: list[ReplicaDifference] = []
     changed_s, line_due_s = 0.0, time.monotonic() + LINE_INTERVAL_S

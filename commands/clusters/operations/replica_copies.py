@@ -123,9 +123,9 @@ def _discard_logs(client: Client, work: PartitionWork) -> None:
 
     The function removes their replicas from the partition, and then adds the replicas again.
 
-    It removes all of them at once, because uploads to tiered storage are paused while any replica differs from the
-    leader. Until the uploads resume, the leader's local log cannot shrink. If the replicas were handled one by one, the
-    first would have to copy that whole local log, which may be too large.
+    All these replicas are removed together, because of tiered storage. While any replica differs from the leader,
+    uploads are paused and the leader's local log cannot shrink. A replica that was added back during this pause would
+    have to copy the whole local log, and might not have room for it.
     """
     name, replicas = work.name, work.before.replicas
     remaining = [each for each in work.plan.order if each not in work.discarded]
@@ -226,8 +226,10 @@ def _announce_choice(client: Client, work: PartitionWork) -> RecopyLog:
 def _copy(client: Client, work: PartitionWork, broker: int) -> RecopyReply:
     """Makes `broker` copy the chosen replica's log, and waits for the result.
 
-    If `broker` holds the chosen replica, it has nothing to copy. Instead, it saves those of its records that are
-    missing from tiered storage. A failed attempt is retried, because an election or a restart aborts a copy.
+    The broker with the chosen replica has nothing to copy. That broker instead looks for records that tiered storage
+    lacks, and saves them in a stray log.
+
+    An election or a restart aborts a copy, so a failed attempt is retried.
     """
     for attempt in range(COPY_ATTEMPTS):
         time.sleep(RETRY_S * attempt)

@@ -82,10 +82,10 @@ class VoteRemoval:
         self.note_voters(watch_for_rejoining(self._client, self._watched))
 
     def note_voters(self, voters: Collection[int]) -> None:
-        """Records that some of the nodes being decommissioned are voters again, and so no longer count as removed.
+        """Records which nodes have rejoined the voters during their decommissioning. They no longer count as removed.
 
-        `voters` has the nodes being decommissioned that are voters now. Those that were meant to stay voters (`kept`)
-        are ignored.
+        Of the nodes being decommissioned, `voters` has those that currently vote. Nodes in `kept` are ignored, because
+        they were meant to stay voters.
         """
         self.rejoining |= set(voters) - self.kept
         self.removed -= self.rejoining

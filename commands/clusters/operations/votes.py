@@ -59,11 +59,11 @@ def client_of_quorum(options: argparse.Namespace) -> Client:
 
 
 def watch_for_rejoining(client: Client, nodes: Set[int]) -> set[int]:
-    """Watches the quorum for a few seconds after `nodes` were removed from its voters. Returns those that have become
-    voters again.
+    """Watches the quorum for a few seconds after `nodes` were removed from its voters. Returns the nodes that have
+    become voters again.
 
-    A controller with auto-join enabled makes itself a voter again. The command cannot simply read that setting, because
-    brokers do not report the settings of a dedicated controller.
+    A removed controller makes itself a voter again if it has auto-join enabled. Watching is needed when that setting
+    cannot be read. For example, a client that is connected to brokers cannot read a dedicated controller's settings.
     """
     rejoined: set[int] = set()
     deadline_s = time.monotonic() + REJOIN_S

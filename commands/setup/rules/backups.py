@@ -4,7 +4,8 @@ The rules are tried in this order:
 
 1. The backup that the running nodes use wins.
 2. A backup loses if the secret in its cluster key does not open it.
-3. A backup loses if a "backup has moved" marker in its object store leads to another of the backups.
+3. Backup A loses if it has moved to backup B, and B is a candidate too. A move leaves a "backup has moved" marker in
+   the old object store.
 4. The backup with the highest revision number in its cluster key wins. This is the last resort, because revision
    numbers depend on the hosts' clocks.
 
@@ -26,11 +27,10 @@ URL_KEY: Final = "barnabas.backup.url"
 
 
 class StoreState(NamedTuple):
-    """The facts from a backup's object store that can show that the backup is outdated: it needs another secret, or it
-    has moved.
+    """Signs that a cluster key's backup is outdated, as read from the backup's object store.
 
-    If the store cannot be read, all fields keep their defaults, because an outage does not prove that the backup is
-    outdated.
+    There are two signs: the backup needs another secret, or the backup has moved. An unreadable store shows neither
+    sign, because an outage does not prove that the backup is outdated.
     """
 
     has_other_secret: bool = False
@@ -57,13 +57,16 @@ def read_reported(settings: Mapping[str, str]) -> ReportedBackup:
 
 
 def select_running(keys: Sequence[ClusterKey], running: Sequence[ReportedBackup]) -> list[ClusterKey]:
-    """Returns the cluster keys from `keys` whose backup URL and secret are in use on a running node.
+    """Returns the cluster keys whose backup URL and secret are in use on a running node.
 
-    The returned keys can name different backups, if some nodes have switched to a new backup and others have not.
+    A cluster key is the file that a machine needs to join or restore the cluster. The returned keys can name different
+    backups, if only some nodes have switched to a new backup.
 
-    If no key matches, the function copies the newest key, puts the nodes' backup URL into the copy, and returns only
-    that copy. It raises SetupError instead if the copy has the wrong secret for that backup. It also does so if the
-    backup is in a bucket, which may need other credentials.
+    If no key matches, the only result is a copy of the newest key, with the nodes' backup URL filled in. SetupError is
+    raised if that copy may not open the backup:
+
+    - The copy has the wrong secret.
+    - The backup is in a bucket, which may need other credentials.
     """
     if matching := [key for key in keys if any(each.matches(key) for each in running)]:
         return matching

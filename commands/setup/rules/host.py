@@ -1,9 +1,13 @@
 """The states of a host, and what `init` may do in each.
 
-    EMPTY --init--> FOUNDING --> SET_UP --replace-key--> REPLACING_KEY --> SET_UP
-    EMPTY --join, init --restore--> INCOMPLETE --> WITHOUT_DATA
-    WITHOUT_DATA --join--> SET_UP
-    WITHOUT_DATA --init --restore--> RESTORING --> SET_UP
+Each command takes a host through these states:
+
+    init              EMPTY -> FOUNDING -> SET_UP
+    join              EMPTY -> INCOMPLETE -> WITHOUT_DATA -> SET_UP
+    init --restore    EMPTY -> INCOMPLETE -> WITHOUT_DATA -> RESTORING -> SET_UP
+    replace-key       SET_UP -> REPLACING_KEY -> SET_UP
+
+`join` and `init --restore` can also start from WITHOUT_DATA.
 
 A host that loses its data disk is WITHOUT_DATA. A host that loses its cluster key or its server.properties is
 INCOMPLETE. `init` formats a disk for a new cluster only in the states EMPTY and FOUNDING, and no command leads back to

@@ -56,8 +56,10 @@ def check_same_history(
 ) -> None:
     """Raises SetupError if the node's data is from before the cluster was restored.
 
-    Such a node can never join, even though its cluster id still matches after a restore. `generation` identifies the
-    last restore recorded in the node's metadata log. It is None if the node has no metadata yet.
+    Such a node can never join. The cluster id does not reveal the problem, because a restore keeps that id. But a
+    restore changes the cluster's generation, a setting that identifies the latest restore.
+
+    `generation` is that setting's value in the node's metadata log, or None if the node has no metadata yet.
     """
     generations = {each.settings.get(GENERATION, "") for each in cluster.serving}
     if generation is not None and generations - {"", generation}:

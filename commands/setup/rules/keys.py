@@ -1,7 +1,7 @@
 """Decides which cluster key a host uses.
 
-A key that `replace-key` has replaced may have leaked. So the old key is used again only if the user restores a backup
-from before the replacement.
+After `replace-key`, a host must not go back to the old key, because the old key may have leaked. The only exception is
+the restore of a backup from before the replacement.
 """
 
 from __future__ import annotations
@@ -39,10 +39,11 @@ def is_replaced_by(key: ClusterKey, other: ClusterKey) -> bool:
 
 
 def merge_keys(base: ClusterKey, others: Sequence[ClusterKey]) -> ClusterKey:
-    """Returns the cluster key `base`, updated with the newest value of each alert receiver from the keys in `others`.
+    """Returns the cluster key `base`, updated with newer alert settings (`watch_variables`) from the keys in `others`.
 
-    The result keeps the CA of `base`. Several of the keys may have this CA, with different revision numbers. The result
-    gets the highest of these numbers.
+    Each alert setting has a revision number, and the value with the highest revision wins. The CA has a revision number
+    too, but the result always keeps the CA of `base`. If another key has the same CA with a higher revision, the result
+    takes over that revision.
     """
     for other in others:
         newer = {

@@ -29,7 +29,9 @@ def adapt_settings(
     - A value that is an older release's default is replaced by the generated value.
     - A missing setting gets the generated value. Retention and durability settings stay missing, because the user may
       have removed them on purpose.
-    - If the other node was set up by hand, its security settings are dropped, and all generated values apply.
+
+    If the other node was set up by hand, the last two rules do not apply. Instead, that node's security settings are
+    dropped, and every generated cluster setting overrides the reported one.
     """
     settings = {
         name: value

@@ -43,8 +43,8 @@ def choose_range(text: str, extent: HistoryExtent | None, *, has_live: bool) -> 
     The `TimeRange` is None for live charts, which show the console's own polls of the cluster. The default range is a
     day, or less for a new cluster.
 
-    The name and the `TimeRange` can differ. If the user chooses "week" but the brokers have recorded at most a day, the
-    name is "week" and the `TimeRange` is one day. That range covers all the data too, and has a higher resolution.
+    If the user chooses "week" but the brokers have recorded at most a day, the result is the name "week" with the
+    `TimeRange` of a day. The charts then show the same data at a higher resolution.
     """
     if extent is None or (has_live and text == LIVE):
         return LIVE, None

@@ -30,8 +30,8 @@ def for_copy(data: bytes | None) -> bytes | None:
     """Returns the bytes with which to prefill the produce form when the user copies a key or value.
 
     Normally this is `data` itself. The exception is a Protobuf message that was decoded to JSON. A Protobuf schema can
-    define several message types, and the default is the first one. If the message has another type, an `@type` field is
-    added to the JSON, so that the copy is encoded with the same type.
+    define several message types, and the encoder assumes the first type. For a message of any other type, the JSON gets
+    an `@type` field, so that the copy keeps the original's type.
     """
     return data.decoded.json_with_message if isinstance(data, Json) else data
 

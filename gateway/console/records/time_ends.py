@@ -19,16 +19,16 @@ from gateway.console.records.fetching import range_reader
 from protocol.ids import TopicPartition
 
 LOOKAHEAD_OFFSETS: Final = 5000
-"""How far a search for records up to an end time reads past that time, in offsets over all partitions together.
+"""How many extra offsets a search reads after it has reached its end time. The partitions share this number equally.
 
-Timestamps can be out of order, so these offsets may still hold records from before the end time. This is only the first
-step: `find_ends` reads further if it still finds such records.
+Timestamps can be out of order, so the extra offsets may still hold records from before the end time. `find_ends` also
+samples the records after the extra offsets, and extends the search if the sample has such a record.
 """
 LOOKAHEAD_FETCHES: Final = 4
-"""The most fetches per partition that a search initially spends on reading past its end time.
+"""Limits the extra offsets of LOOKAHEAD_OFFSETS to about this many fetches per partition.
 
-A search for records up to an end time reads about LOOKAHEAD_OFFSETS further, because timestamps can be out of order. If
-the records are large, that would take many fetches. This limit then shortens the distance.
+The limit matters if records are large. For example, if a fetch returns only 10 records, a search starts with 40 extra
+offsets in that partition.
 """
 SAMPLE_OFFSETS: Final = 100
 

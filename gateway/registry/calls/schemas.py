@@ -113,8 +113,8 @@ def associations(call: Call) -> list[dict[str, Any]]:
     A serializer calls this to find the subject for a topic. If the topic has no association, the serializer uses the
     subject `{topic}-value`.
 
-    This registry only reads associations, and never creates them. It may share `_schemas` with version 7 of Confluent's
-    registry, which stops reading the topic at the first association record.
+    Version 7 of Confluent's registry may share `_schemas` with this registry, and would stop reading that topic at the
+    first association record. So this registry only reads associations, and never creates them.
     """
     request = call.request
     wanted = {name: [value] for name, value in request.names.items() if name.startswith("resource") and value != "-"}

@@ -98,16 +98,15 @@ class Writer:
         seen: list[Record],
         until_s: float,
     ) -> bool:
-        """Resolves conflicts between `batch`, which we have just written, and another registry's records.
+        """Resolves conflicts between `batch`, which we have just written, and another registry's records. Returns True
+        if there was no conflict.
 
         The other registry wrote its records after we had read the topic, but before our batch arrived. `between` has
-        those records, as a map from key to value. The other registry wins a conflict: if our batch has overwritten one
-        of its records, this method writes that record again.
+        those records, as a map from key to value. There are two kinds of conflict, and the other registry wins both:
 
-        Returns True if there was no conflict. Returns False in two cases:
-
-        - Our batch has overwritten one of the other registry's records.
-        - This registry read one of our records back, and rejected it as invalid.
+        - Our batch has overwritten one of the other registry's records. This method then writes that record again.
+        - Our batch uses a schema id that the other registry has just given to a different schema. Our registry has then
+          already rejected its own record, on reading that record back.
         """
         covered = [
             TopicRecord(key, between[key]) for key, value in batch if between.get(key, value) != value and key != _NOOP

@@ -106,11 +106,9 @@ class Draft:
                 yield stored
 
     def equals(self, version: Version) -> list[Version]:
-        """Returns the stored versions that have exactly the same content as `version`.
+        """Finds the stored schemas whose content is exactly that of `version`, in all subjects of its schema context.
 
-        All subjects in the same schema context are searched.
-
-        If several of these versions share a schema id, only one of them is returned.
+        Returns one stored `Version` for each matching schema id, even if several versions have that id.
         """
         context = context_of(version.subject)
         found = self._state.with_guid(version.guid())
@@ -154,10 +152,10 @@ class Draft:
 
 
 def lenient_draft(state: State, subject: str, request: RegisterSchemaRequest, normalizes: bool) -> Draft:
-    """Parses a request's schema for a lookup, accepting anything that would be valid as a stored schema.
+    """Parses a request's schema for a lookup. The schema need not pass the strict validation for new schemas.
 
-    The stricter validation for new schemas is tried first. That way the parsed schema is already cached if the client
-    goes on to register it.
+    The function still tries the strict validation first, and falls back to the lenient validation for stored schemas.
+    If the client goes on to register the schema, the result of the strict validation is then already cached.
     """
     try:
         return Draft(state, subject, request, normalizes, is_new=True)

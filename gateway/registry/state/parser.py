@@ -57,8 +57,9 @@ class Fingerprints(NamedTuple):
     normalized: bytes = b""
     """The hash of the schema's normalized text.
 
-    It is set for Avro schemas, and for any schema that Karapace may have written. Karapace sorts JSON keys before it
-    stores a schema. So the stored text may match the client's text only after both are normalized.
+    For an Avro schema, it is computed on demand (see `fields`). For other schemas, it is set only if Karapace may have
+    written the schema. Karapace sorts JSON keys before it stores a schema. So the stored text may match the client's
+    text only after both are normalized.
     """
     resolved: bytes = b""
     """The hash of an Avro schema with its references inlined, which is the form that Java's serializer sends."""
@@ -140,13 +141,13 @@ class Parser:
         return schema
 
     def prints(self, version: Version, wanted_fields: bytes = b"") -> Fingerprints:
-        """Returns the hashes by which a lookup can find a stored schema.
+        """Returns the hashes by which a lookup can find the stored schema `version`.
 
         The hashes are empty if the schema cannot be parsed.
 
-        For an Avro schema, the hash `Fingerprints.normalized` is slow to compute. So it is computed only when a client
-        looks up a schema that has the same field names as the stored one. `wanted_fields` is the hash of the field
-        names in the client's schema.
+        `wanted_fields` is a hash of the field names in the schema that the client is looking up. An Avro schema with
+        other field names cannot match. For such a schema, this method skips the slow computation of
+        `Fingerprints.normalized`.
         """
         key, cache = (context_of(version.subject), version.id), self._kept
         prints = self._prints.get(key)

@@ -3,8 +3,8 @@
 Where a consumer starts or continues to read:
 
 - A partition that is created after the subscription is read from its start.
-- With `read_committed`, both `latest` and `positions/end` mean the last stable offset. If a transaction is still open,
-  the consumer thus receives all of its records after the commit.
+- With `read_committed`, both `latest` and `positions/end` mean the last stable offset. So the consumer starts before
+  any open transaction, and receives all of that transaction's records once the transaction commits.
 - After an unclean leader election, the consumer rewinds to the offset at which the new leader's log diverges, as Java's
   consumer does. With `auto.offset.reset=none` it gets an error instead, and must seek.
 """

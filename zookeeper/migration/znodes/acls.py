@@ -1,8 +1,8 @@
 """Reads and writes ACL znodes. There is one for each resource, with content such as
 {"version":1,"acls":[{"principal":"User:alice","permissionType":"Allow","operation":"Read","host":"*"}]}.
 
-    /kafka-acl/Topic/NAME                        for the resource of that name, or for all, whose name is *
-    /kafka-acl-extended/prefixed/Topic/NAME      for all whose names begin so
+    /kafka-acl/Topic/NAME                        the ACLs of the topic NAME; the name * stands for all topics
+    /kafka-acl-extended/prefixed/Topic/NAME      the ACLs of all topics whose names begin with NAME
 
 Counterpart: ZkAclStore, ResourceZNode (KIP-290).
 """

@@ -1,11 +1,12 @@
 """A classic group: its state, its members, and the rules that depend only on that state.
 
-    Empty ---------> PreparingRebalance ---------> CompletingRebalance ---------> Stable
-      ^  a member    |   ^  ^              members |   ^ a member joins      the  |
-      |  joins       |   |  '---------- have joined   '---- or leaves   assignment|
-      '--------------'   '------------------------------------------ is committed |
-        all have left      a member joins anew, leaves or falls silent <----------'
-      any -> Dead: the shard is unloaded
+    Empty                -> PreparingRebalance    a member joins
+    PreparingRebalance   -> CompletingRebalance   the members have joined
+    PreparingRebalance   -> Empty                 all members have left
+    CompletingRebalance  -> Stable                the assignment is committed
+    CompletingRebalance  -> PreparingRebalance    a member joins or leaves
+    Stable               -> PreparingRebalance    a member joins, leaves or stops sending heartbeats
+    any state            -> Dead                  the shard is unloaded
 
 The persistent part of a group is `stored`, its last GroupMetadataValue in the log (None for a group that has only
 offsets). All other fields are soft state, kept only in memory. They are built from `stored` when the shard is loaded,
@@ -88,8 +89,10 @@ class ClassicGroup:
     pending_join_members: dict[str, None] = field(default_factory=dict)
     """The member ids that were issued with MEMBER_ID_REQUIRED and have not joined yet, in order."""
     waiting_joins: dict[int, tuple[JoinGroupRequest, JoinReply]] = field(default_factory=dict)
-    """JoinGroup requests that cannot be accepted or rejected yet. They wait until the current members have sent their
-    full lists of protocols (waiting_joins.py).
+    """JoinGroup requests that wait until the coordinator knows whether their senders share an assignor with the group.
+
+    After a failover, the coordinator knows only the assignor that the group chose. It learns the other supported
+    assignors when the members rejoin (waiting_joins.py).
     """
     has_asked_for_protocols: bool = False
     pending_sync_members: dict[str, None] = field(default_factory=dict)

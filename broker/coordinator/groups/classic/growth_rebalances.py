@@ -177,8 +177,11 @@ class GrowthRebalances:
         records. If such a partition is empty, this method commits its start offset. If it has records, this method
         waits for the group to commit.
 
-        A group that has never committed is not delayed, and this method commits nothing for it. Such a group would
-        never update the committed start offsets, so it would read from the start again after every restart.
+        Two kinds of group are not delayed, and this method commits nothing for them:
+
+        - A group that uses the cooperative assignor.
+        - A group that has never committed. If this method committed start offsets for such a group, the group would
+          never advance them. The group would then read from those offsets again after every restart.
 
         Returns None when the group may rebalance. Otherwise returns a result with any offsets to commit.
         """

@@ -1,7 +1,9 @@
 """The requests of the classic membership protocol: JoinGroup, SyncGroup, Heartbeat, LeaveGroup.
 
-JoinGroup and SyncGroup come with a `reply` callback, which may be called much later, while another request or a timer
-is handled. So the methods for these two requests return only records. Expected errors are also sent through `reply`.
+The methods for JoinGroup and SyncGroup do not return a response, only the records to write to the log. They pass the
+response, including any expected error, to a `reply` callback. The callback may be called much later, while another
+request or a timer is handled.
+
 Counterpart: classicGroupJoin and the related methods of GroupMetadataManager; KIP-345 (static members), KIP-394
 (MEMBER_ID_REQUIRED), KIP-814 (skipped assignment), KIP-559 (protocol type and name in SyncGroup).
 """

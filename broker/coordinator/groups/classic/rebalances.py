@@ -144,8 +144,9 @@ class ClassicRebalancer:
         retry the interrupted reset after the rebalance, and skip to the end of the log. So the join phase is extended
         by `RESET_WAIT_MS`, which lets the resets finish first.
 
-        The join phase is not extended if a partition lacks a committed offset. After the rebalance, the group may start
-        reading that partition at its end. It would then skip all records that arrived during the extra wait.
+        The exception is a group that has no committed offset for one of its partitions. A member may start at the end
+        of such a partition, and would miss the records written during the extra wait. For that group, the join phase is
+        not extended.
         """
         group.awaits_resets = True
         return self.prepare_rebalance(group, reason, now_ms)

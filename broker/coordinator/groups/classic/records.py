@@ -46,9 +46,10 @@ def group_metadata_record(group: ClassicGroup, assignments: Mapping[str, bytes],
 def replacement_record(group: ClassicGroup, version: int) -> CoordinatorRecord:
     """Returns the group record to write after a static member of a stable group has got a new id.
 
-    If the member has restarted with a different subscription, the group needs a rebalance (`outdated_reason`). The
-    coordinator may fail before that rebalance, so the record keeps the static members' old subscriptions. When the
-    member rejoins at the next coordinator, its subscription differs from the stored one, which starts the rebalance.
+    The member may have restarted with a different subscription, and then the group needs a rebalance
+    (`outdated_reason`). That rebalance must happen even if this coordinator fails first. So the record deliberately
+    keeps the static members' old subscriptions. A new coordinator that loads the record will notice the changed
+    subscription when the member rejoins, and will start the rebalance.
     """
     record = group_metadata_record(group, {each.member_id: each.assignment for each in group.members.values()}, version)
     if group.outdated_reason is not None and group.stored is not None:

@@ -77,9 +77,9 @@ class ClassicMembers:
 
         The group needs a common protocol in case it is later downgraded to a classic group.
 
-        For some members, the coordinator may know only one of their protocols. If the outcome depends on their other
-        protocols, this method raises a retriable error. Those members are then told to rejoin, which makes them send
-        all their protocols.
+        A member that was loaded from a classic group's record has only one known protocol, although it may support
+        more. If the request shares no protocol with such a member, it may be too early to reject the request. This
+        method then raises a retriable error. The member is told to rejoin, which makes it send all its protocols.
         """
         names = [each.name for each in request.protocols]
         if any(group.classic_protocols.get(name, 0) == group.classic_count for name in names):
@@ -237,10 +237,11 @@ class ClassicMembers:
         return CoordinatorResult(HeartbeatResponse(error_code=ErrorCode.REBALANCE_IN_PROGRESS), saw=())
 
     def _needs_assignment(self, group: ConsumerGroup) -> bool:
-        """Whether both hold: the group has only classic members, and its assignment is out of date.
+        """Whether the group needs a new assignment, but has only classic members.
 
-        Normally a consumer-protocol heartbeat triggers a new assignment, but classic members send no such heartbeats.
-        So in Kafka, new partitions stay unassigned in such a group until a member joins.
+        Normally a consumer-protocol heartbeat triggers the new assignment. Classic members send no such heartbeats, so
+        the coordinator tells them to rejoin instead. Apache Kafka does not, and leaves new partitions unassigned until
+        a member joins.
         """
         return group.classic_count == len(group.members) and self._is_assignment_stale(group)
 

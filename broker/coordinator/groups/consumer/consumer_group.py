@@ -67,8 +67,9 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         records.
         """
         self.resetting_until_ms: dict[str, int] = {}
-        """Maps the name of a deleted topic to a time. Until that time, members may still be resetting their offsets in
-        the topic (stale_commits.py). Kept only in memory.
+        """For each topic that was deleted and recreated, the time until which members may still be resetting their
+        offsets. Until then, the new topic's partitions that have a committed offset are withheld from the members
+        (stale_commits.py). Keyed by topic name, and kept only in memory.
         """
 
     # ---- records

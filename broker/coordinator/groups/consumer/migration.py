@@ -91,10 +91,14 @@ def upgrade_group(
 def _is_complete(group: ConsumerGroup, topics: TopicMetadataCache) -> bool:
     """Whether every partition of the group's topics is assigned to a member that subscribes to that topic.
 
-    Kafka assumes this when it upgrades a classic group, but it can be false. For example, a partition is added, and a
-    static member restarts with the consumer protocol before the group has assigned the partition. The restart upgrades
-    the group without bumping the group epoch. So no new assignment is computed, and the partition would stay
-    unassigned.
+    When Kafka upgrades a classic group to a consumer group, it assumes that the assignment is complete. That assumption
+    can be wrong:
+
+    1. A partition is added to a topic.
+    2. Before the group has assigned the partition, a static member restarts with the consumer protocol.
+    3. The restart upgrades the group, but does not bump the group epoch.
+
+    Without this check, no new assignment would be computed, and the new partition would stay unassigned.
     """
     read: dict[Uuid, set[int]] = {}
     for member in group.members.values():

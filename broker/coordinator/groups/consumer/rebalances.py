@@ -166,9 +166,10 @@ def target_assignment(
 
     `updated` is that member's new state, which is used instead of its stored state.
 
-    When the partitions do not divide evenly, the `uniform` assignor gives the extra ones to the last members in its
-    input. This function puts the oldest members last. In a rolling restart they are the next to leave, so their extra
-    partitions become free without a revocation. Kafka passes the members in hash table order.
+    When the partitions do not divide evenly, the `uniform` assignor gives the extra partitions to the last members in
+    its input. Kafka passes the members in hash table order, but this function puts the oldest members last. That helps
+    in a rolling restart, where the oldest members are the next to leave. They release the extra partitions by leaving,
+    so those partitions need not be revoked.
     """
     members = dict(group.members)
     previous_id = None if updated.instance_id is None else group.static_members.get(updated.instance_id)

@@ -34,10 +34,11 @@ logger = logging.getLogger(__name__)
 SHORT_INTERVAL_MS: Final = 500
 """The heartbeat interval for a member that is waiting for its first partitions.
 
-Kafka uses the normal interval, so its members sit idle for longer.
+A member receives its partitions in a heartbeat response, so a short interval lets the member start sooner. Apache Kafka
+uses the normal interval here.
 
-Do not lower this value. One of Kafka's tests expects that a member has no share session right after its first poll.
-With a shorter interval, the member could get its partitions and open a session before that check.
+An even shorter interval could break a test in Apache Kafka's test suite. The test expects that a member has no share
+session right after its first poll. The member must therefore not get its partitions before that check.
 """
 SHORT_INTERVALS_FOR_MS: Final = 3000
 """How long members get the short heartbeat interval while the share coordinator initializes their partitions."""

@@ -1,7 +1,10 @@
-"""The steps on a shard before and after a share group calls the share coordinator.
+"""Tracks, in the group coordinator, the partitions for which a share group has state in the share coordinator.
 
-The first step writes the intended change to the log, and returns the calls to make. The second step writes which calls
-have succeeded. Counterparts: the methods around shareGroupStatePartitionMetadata in GroupMetadataManager.
+Each change to that state takes two steps. A `begin_` function records the intended change in the group coordinator's
+log, and returns the calls to send to the share coordinator. Afterwards, an `end_` function records which calls have
+succeeded.
+
+Counterparts: the methods around shareGroupStatePartitionMetadata in GroupMetadataManager.
 """
 
 from __future__ import annotations
@@ -32,9 +35,9 @@ def lacks_state(tracked: StatePartitionMetadata, names: Iterable[str], image: To
 def begin_initializing(groups: ShareGroups, group_id: str) -> CoordinatorResult[Calls]:
     """Returns an Initialize call to the share coordinator for each partition of the group that may lack share state.
 
-    Normally these are the partitions that the group does not list as initialized. But the share coordinator may have
-    lost state. So after the shard is loaded, the listed partitions get a call too, until they have all been verified
-    once.
+    The group keeps a list of its initialized partitions, and normally those partitions get no call. But the share
+    coordinator may have lost their state. So a group coordinator that has just loaded the group returns calls for all
+    partitions. This continues until one round of calls has fully succeeded (`ShareGroup.is_verified`).
     """
     group, image = groups.group(group_id), groups.topics.image
     initialized = group.tracked.only(image.by_id).initialized

@@ -262,9 +262,11 @@ def _may_have_missed(request: Request, step: _MemberUpdate, reported: Tasks | No
 
     Kafka sends an assignment only once, so a member that misses the response keeps its old tasks.
 
-    It is not enough to compare the tasks in the heartbeat (`reported`) with the assigned ones. For example, a member is
-    still starting task A, and so does not report it yet. A response takes A away, but is lost. The reported tasks now
-    equal the assigned ones, although the member is going to run A.
+    It is not enough to compare the tasks in the heartbeat (`reported`) with the assigned tasks. For example:
+
+    1. The member is still starting task A, and so does not report A yet.
+    2. The coordinator removes A from the member's assignment, but the response is lost.
+    3. Neither the reported nor the assigned tasks include A, so they are equal. Yet the member is going to run A.
     """
     _, before, member = step
     if reported is None or request.member_epoch > member.previous_epoch:

@@ -71,9 +71,10 @@ def layout_of(topology: Topology, existing: Mapping[str, int]) -> TopologyLayout
 def _layout(topology: Topology, existing: Mapping[str, int], *, joins_follow_others: bool) -> TopologyLayout:
     """Computes a topology's task counts and internal topics. Raises `_MismatchError` if partition counts conflict.
 
-    `joins_follow_others` matters for a join that reads only repartition topics. If it is True, the join takes its
-    partition count from all repartition topics that have an explicit count, as in Kafka. If it is False, only the
-    join's own topics are considered.
+    `joins_follow_others` decides how a join gets its partition count if all its inputs are repartition topics:
+
+    - True: from every repartition topic in the topology that has an explicit count, as in Kafka.
+    - False: only from the topics that the join reads.
     """
     subtopologies = topology.subtopologies.values()
     repartitioned = [topic for each in subtopologies for topic in each.repartition_source_topics]

@@ -102,9 +102,11 @@ def _taking(member: StreamsMember, target: TargetAssignment, others: OtherOwners
 def _with_awaited(granted: Tasks, has: Tasks, wanted: Tasks) -> Tasks:
     """Returns `granted`, extended with the standby and warm-up tasks that the member may keep for now.
 
-    `has` is what the member holds, and `wanted` is its target assignment. Suppose that the member holds a task as a
-    standby or warm-up task, and is to run it as an active task. The member keeps the task in its old role until
-    `granted` has it as an active task.
+    `has` is the member's current assignment, `wanted` is its target assignment, and `granted` is the part of the target
+    that the member can get now.
+
+    A task may be standby or warm-up in `has`, and active in `wanted`. While the member waits to get that task as an
+    active task, the member keeps the task in its old role.
     """
     awaited = wanted.active - granted.active
     return Tasks(granted.active, granted.standby | (has.standby & awaited), granted.warmup | (has.warmup & awaited))

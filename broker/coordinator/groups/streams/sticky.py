@@ -132,9 +132,11 @@ class _Plan:
     def _best_state_holder(self, task: Task) -> _Thread | None:
         """Chooses a member for a task, among the members that have a copy of the task's state.
 
-        The members are tried in the order of `_state_holders`, best copy first. A later member is preferred only if it
-        has fewer tasks and its process is less loaded. A member is skipped if its process has already been given the
-        task. Returns None if no member remains.
+        Members whose process already has the task are skipped. The result is None if no member remains.
+
+        The method starts with the member that has the best copy, and goes through the others in the order of
+        `_state_holders`. A member replaces the current choice only if it has both fewer tasks and a less loaded
+        process.
         """
         best = None
         for each in self._state_holders.get(task, ()):
@@ -167,10 +169,9 @@ class _Plan:
                 heapq.heappush(queue, (process.load, index, process))
 
     def _give(self, thread: _Thread, task: Task, share: _Quota) -> None:
-        """Assigns a task to a member.
+        """Assigns a task to a member, and updates the quotas.
 
-        `share` is the quota that the task counts against, and also selects the role. With `_active_share` the member
-        gets an active task, and with `_total_share` a standby task.
+        Pass `_active_share` as `share` to assign an active task, or `_total_share` to assign a standby task.
         """
         thread.process.tasks.add(task)
         thread.count += 1

@@ -40,8 +40,10 @@ class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
         super().__init__(group_id)
         self._topics = topics
         self.metadata = StreamsGroupMetadataValue(epoch=FIRST_EPOCH)
-        """The last metadata record of the group. It has fields that describe the topology, which only Apache Kafka
-        uses. These fields are kept so that they can be copied into the group's next metadata record.
+        """The group's last metadata record.
+
+        Only Apache Kafka uses the record's two `*_description_topology_epoch` fields. The whole record is kept here, so
+        that those fields can be copied into the group's next metadata record.
         """
         self.topology: Topology | None = None
         self.holders: dict[Task, set[str]] = {}
@@ -210,8 +212,9 @@ class Endpoints:
     def restart(self, now_ms: int) -> None:
         """Gives the endpoint list a new epoch, derived from the clock, after the group is loaded.
 
-        Members still send the epoch that they got from the previous coordinator. Kafka counts from 0 again, so it may
-        reuse that epoch for a different list. The members would then keep their outdated list.
+        The members still send the epoch that they got from the previous coordinator. If the new list had that same
+        epoch, the members would keep their outdated list. That can happen in Apache Kafka, where each new coordinator
+        counts the epochs from 0 again.
         """
         self.epoch = now_ms % _EPOCHS
 
