@@ -343,8 +343,9 @@ def damaged(draw: random.Random, data: bytes, others: Sequence[bytes]) -> bytes:
 def fuzz(library: Path, last_input: Path, seconds: float, runs: int, seed: int) -> None:
     """Runs in a process that the sanitizers watch."""
     spec = spec_from_loader(MODULE, ExtensionFileLoader(MODULE, str(library)))
-    assert spec is not None
+    assert spec is not None and spec.loader is not None
     native = module_from_spec(spec)
+    spec.loader.exec_module(native)  # This sets up the checksums. Without it, C would reject every batch.
     places_reached = ctypes.CDLL(str(library)).places_reached
     draw, end_s, count = random.Random(seed), time.monotonic() + seconds, 0
     corpora = [(run, make()) for run, make in TARGETS]
