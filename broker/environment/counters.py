@@ -8,7 +8,9 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections import defaultdict, deque
+from collections.abc import Sequence
 from dataclasses import dataclass, field
+from operator import add
 from typing import Final
 
 from storage.validation import InvalidRecords
@@ -37,6 +39,16 @@ class DurationHistogram:
         return sum(self.counts)
 
 
+def sum_histograms(histograms: Sequence[DurationHistogram]) -> DurationHistogram:
+    """Returns a new histogram with the durations of one or more histograms."""
+    total = DurationHistogram()
+    total.counts = histograms[0].counts.copy()
+    for other in histograms[1:]:
+        total.counts = list(map(add, total.counts, other.counts))
+    total.sum_s = sum(each.sum_s for each in histograms)
+    return total
+
+
 class RequestStats:
     """Request statistics of one API.
 
@@ -51,16 +63,17 @@ class RequestStats:
     """
 
     __slots__ = (
+        "_immediate",
+        "_local",
+        "_queue",
+        "_total",
         "by_version",
         "errors",
-        "local",
         "parked",
-        "queue",
         "remote",
         "response_queue",
         "response_send",
         "throttled",
-        "total",
         "waits",
     )
 
@@ -71,16 +84,35 @@ class RequestStats:
         """The number of times that each error code has occurred in responses. NONE is counted too."""
         self.parked = 0
         """The number of requests whose response is currently delayed."""
-        self.queue = DurationHistogram()
-        self.local = DurationHistogram()
+        self._immediate = DurationHistogram()
+        """The times of the requests that waited neither before nor after their handler, as most do.
+
+        One duration says everything about such a request, so it is left out of the next three histograms.
+        """
+        self._queue = DurationHistogram()
+        self._local = DurationHistogram()
+        self._total = DurationHistogram()
         self.remote = DurationHistogram()
-        self.total = DurationHistogram()
         self.waits = 0
         """The total number of requests whose response has been delayed."""
         self.response_queue = DurationHistogram()
         self.response_send = DurationHistogram()
         self.throttled: DurationHistogram | None = None
         """A histogram of the throttle times of this API's requests. It is None until the first request is throttled."""
+
+    @property
+    def queue(self) -> DurationHistogram:
+        queue = sum_histograms([self._queue])
+        queue.counts[0] += self._immediate.count
+        return queue
+
+    @property
+    def local(self) -> DurationHistogram:
+        return sum_histograms([self._local, self._immediate])
+
+    @property
+    def total(self) -> DurationHistogram:
+        return sum_histograms([self._total, self._immediate])
 
     def throttle(self, duration_s: float) -> None:
         """Counts a throttled request."""
@@ -90,26 +122,22 @@ class RequestStats:
 
     def record_response(self, received_s: float, started_s: float, now_s: float) -> None:
         """Counts a request that was answered without waiting."""
-        # `DurationHistogram.add` inlined three times, as calls would double the cost. Only the total keeps a sum.
-        total, total_s = self.total, now_s - received_s
-        bucket = bisect_left(BOUNDS_S, total_s)
-        total.counts[bucket] += 1
+        # `DurationHistogram.add` is inlined, as calls would double the cost. Only the total needs a sum.
+        total, total_s = self._immediate, now_s - received_s
+        if started_s != received_s:
+            total = self._total
+            self._queue.counts[bisect_left(BOUNDS_S, started_s - received_s)] += 1
+            self._local.counts[bisect_left(BOUNDS_S, now_s - started_s)] += 1
+        total.counts[bisect_left(BOUNDS_S, total_s)] += 1
         total.sum_s += total_s
-        if started_s == received_s:
-            # The common case: the request started immediately.
-            self.queue.counts[0] += 1
-            self.local.counts[bucket] += 1
-        else:
-            self.queue.counts[bisect_left(BOUNDS_S, started_s - received_s)] += 1
-            self.local.counts[bisect_left(BOUNDS_S, now_s - started_s)] += 1
 
     def waited(self, received_s: float, started_s: float, parked_s: float, now_s: float) -> None:
         """Records the times of a request whose response had to wait, for example for replication. `parked_s` is the
         time at which the request's handler returned and the wait began."""
-        self.queue.counts[0 if started_s == received_s else bisect_left(BOUNDS_S, started_s - received_s)] += 1
-        self.local.counts[bisect_left(BOUNDS_S, parked_s - started_s)] += 1
+        self._queue.counts[0 if started_s == received_s else bisect_left(BOUNDS_S, started_s - received_s)] += 1
+        self._local.counts[bisect_left(BOUNDS_S, parked_s - started_s)] += 1
         self.remote.counts[bisect_left(BOUNDS_S, now_s - parked_s)] += 1
-        self.total.add(now_s - received_s)
+        self._total.add(now_s - received_s)
 
 
 @dataclass(slots=True, eq=False, repr=False)

@@ -7,7 +7,7 @@ from collections import Counter, defaultdict
 from typing import TYPE_CHECKING, Final
 
 from broker.api.dispatch import ServedApi
-from broker.environment.counters import DurationHistogram, RequestStats
+from broker.environment.counters import DurationHistogram, RequestStats, sum_histograms
 from broker.web.http import HttpServer
 from broker.web.metrics.page import Samples, Slices, add_histogram
 from broker.web.metrics.recent import ScrapeHistory
@@ -132,15 +132,15 @@ def _add_api(samples: Samples, earlier: ScrapeHistory, name: str, lowest: int, a
         errors.update(stats.errors)
     for code, count in errors.items():
         samples.add(f"{prefix}errors_total", count, name, ErrorCode(code).name)
-    total = _sum([stats.total for stats in all_stats])
+    total = sum_histograms([stats.total for stats in all_stats])
     add_histogram(samples, "barnabas_request_duration_seconds", total, name)
     for attribute, time in (*_TIMES, ("remote", "remotetimems")):
-        durations = _sum([getattr(stats, attribute) for stats in all_stats])
+        durations = sum_histograms([getattr(stats, attribute) for stats in all_stats])
         if durations.count:
             earlier.add_quantiles(samples, f"{prefix}{time}", durations, durations.count, name)
     earlier.add_quantiles(samples, f"{prefix}throttletimems", _pauses(all_stats, total.count), total.count, name)
     for attribute, time in _RESPONSE_TIMES:
-        durations = _sum([getattr(stats, attribute) for stats in all_stats])
+        durations = sum_histograms([getattr(stats, attribute) for stats in all_stats])
         if durations.count:
             earlier.add_quantiles(samples, f"{prefix}{time}", durations, total.count, name)
 
@@ -151,16 +151,6 @@ def _pauses(all_stats: list[RequestStats], requests: int) -> DurationHistogram:
     Requests that were not throttled count as zero.
     """
     throttled = [stats.throttled for stats in all_stats if stats.throttled is not None]
-    pauses = _sum([DurationHistogram(), *throttled])
+    pauses = sum_histograms([DurationHistogram(), *throttled])
     pauses.counts[0] += requests - pauses.count
     return pauses
-
-
-def _sum(all_durations: list[DurationHistogram]) -> DurationHistogram:
-    if len(all_durations) == 1:
-        return all_durations[0]
-    total = DurationHistogram()
-    for durations in all_durations:
-        total.sum_s += durations.sum_s
-        total.counts = [ours + theirs for ours, theirs in zip(total.counts, durations.counts, strict=True)]
-    return total

@@ -30,6 +30,17 @@ def test_a_request_that_waited_counts_like_one_that_did_not_but_for_the_wait() -
     assert stats.total.counts == [a + b for a, b in zip(_only(0.003), _only(1.0), strict=True)]
 
 
+def test_a_request_that_starts_at_once_counts_in_all_times_but_the_wait() -> None:
+    stats = RequestStats(1)
+    stats.record_response(1.0, 1.0, 1.003)
+    stats.record_response(1.0, 1.001, 1.003)
+    for _ in range(2):  # Reading changes nothing.
+        assert stats.queue.counts == [a + b for a, b in zip(_only(0.0), _only(0.001), strict=True)]
+        assert stats.local.counts == [a + b for a, b in zip(_only(0.003), _only(0.002), strict=True)]
+        assert stats.total.counts == [2 * count for count in _only(0.003)]
+        assert stats.total.sum_s == pytest.approx(0.006) and stats.remote.count == 0
+
+
 def _only(duration_s: float) -> list[int]:
     durations = DurationHistogram()
     durations.add(duration_s + 1e-9)
