@@ -50,12 +50,12 @@ class CoordinatorLog:
         self._executor = executor
         self._required_acks = required_acks
 
-    def defer_if_busy(self, topic_partition: TopicPartition, go_on: Callable[[], None]) -> bool:
+    def is_busy(self, topic_partition: TopicPartition) -> bool:
         replica = self._replicas.by_name.get(topic_partition)
-        if replica is None or replica.writes is None or not replica.is_writing:
-            return False
-        replica.when_idle(go_on)
-        return True
+        return replica is not None and replica.writes is not None and replica.is_writing
+
+    def when_idle(self, topic_partition: TopicPartition, go_on: Callable[[], None]) -> None:
+        self._replicas.by_name[topic_partition].when_idle(go_on)
 
     def append(
         self,

@@ -171,3 +171,47 @@ static PyObject *decode_message(PyObject *module, PyObject *const *arguments, Py
     Py_DECREF(message);
     return result;
 }
+
+/* Reads a request header, and returns its client id. It gives up if the header has tagged fields. */
+static PyObject *take_header(Cursor *rest, int is_flexible)
+{
+    enum { CLIENT_ID_AT = 8 };
+    int64_t length, tags = 0;
+    const uint8_t *client_id;
+    if (take(rest, CLIENT_ID_AT) == NULL || !take_int(rest, 2, &length) ||
+        (client_id = take(rest, length > 0 ? length : 0)) == NULL || (is_flexible && !take_int(rest, 1, &tags)) ||
+        tags != 0)
+        return NULL;
+    /* Some clients send Latin-1, which is no reason to reject them. */
+    return length < 0 ? Py_NewRef(Py_None) : PyUnicode_DecodeUTF8((const char *)client_id, length, "replace");
+}
+
+PyDoc_STRVAR(decode_request_doc,
+             "decode_request(table, frame, has_flexible_header, elements_max)\n"
+             "    -> (message, body_bytes, client_id) | None\n\n"
+             "Like decode_message, for a request with its header. Only records refer to the frame afterwards.");
+
+static PyObject *decode_request(PyObject *module, PyObject *const *arguments, Py_ssize_t count)
+{
+    (void)module;
+    const Table *table = table_argument(arguments, count, 4);
+    if (table == NULL)
+        return NULL;
+    int64_t elements_max = PyLong_AsLongLong(arguments[3]);
+    Py_buffer frame;
+    if (PyErr_Occurred() || PyObject_GetBuffer(arguments[1], &frame, PyBUF_SIMPLE) < 0)
+        return not_plain();
+    const uint8_t *start = frame.buf;
+    Reader reader = {{start, start + frame.len}, arguments[1], start, elements_max};
+    PyObject *client_id = take_header(&reader.rest, arguments[2] == Py_True);
+    int64_t body_bytes = reader.rest.end - reader.rest.at;
+    PyObject *message = client_id == NULL ? NULL : take_struct(&reader, table);
+    PyBuffer_Release(&frame);
+    if (message == NULL) {
+        Py_XDECREF(client_id);
+        return not_plain();
+    }
+    PyObject *result = pack(message, &body_bytes, 1, client_id);
+    Py_DECREF(message);
+    return result;
+}

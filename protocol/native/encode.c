@@ -382,3 +382,53 @@ static PyObject *encode_records(PyObject *module, PyObject *arguments)
     PyMem_Free(scratch.out.start);
     return written_bytes(&batch, is_good);
 }
+
+/* Returns a coordinator's batch with these encoded records, which all have the timestamp `fields->max_timestamp`.
+ * The log fills in the base offset and the leader epoch. */
+static PyObject *new_batch(const Batch *fields, const void *records, size_t size)
+{
+    enum { MAGIC = 2, NO_LEADER_EPOCH = -1 };
+    enum { BASE_SEQUENCE = 0 }; /* Kafka's coordinators write this with and without a producer id. */
+    if (size > INT32_MAX - BATCH_HEADER_BYTES)
+        return PyErr_Format(PyExc_OverflowError, "%zu bytes of records do not fit into a batch", size);
+    PyObject *batch = PyBytes_FromStringAndSize(NULL, (Py_ssize_t)(BATCH_HEADER_BYTES + size));
+    if (batch == NULL)
+        return NULL;
+    Response out = {.start = (uint8_t *)PyBytes_AsString(batch)};
+    put_int(&out, 8, 0);
+    put_int(&out, 4, (int64_t)(BATCH_HEADER_BYTES - BATCH_PREFIX_BYTES + size));
+    put_int(&out, 4, NO_LEADER_EPOCH);
+    put_int(&out, 1, MAGIC);
+    out.used = CRC_COVERS_FROM;
+    put_int(&out, 2, fields->attributes);
+    put_int(&out, 4, (int64_t)fields->count - 1);
+    put_int(&out, 8, fields->max_timestamp);
+    put_int(&out, 8, fields->max_timestamp);
+    put_int(&out, 8, fields->producer_id);
+    put_int(&out, 2, fields->producer_epoch);
+    put_int(&out, 4, BASE_SEQUENCE);
+    put_int(&out, 4, fields->count);
+    put_bytes(&out, records, size);
+    write_big(out.start + CRC_AT, 4, crc_of(out.start + CRC_COVERS_FROM, out.start + out.used));
+    return batch;
+}
+
+PyDoc_STRVAR(build_batch_doc,
+             "build_batch(payload, count, timestamp, attributes, producer_id, producer_epoch) -> bytes\n\n"
+             "Puts a batch header before the result of encode_records, which may be compressed.");
+
+static PyObject *build_batch(PyObject *module, PyObject *arguments)
+{
+    (void)module;
+    Py_buffer payload;
+    int count, attributes;
+    short epoch;
+    long long timestamp, producer_id;
+    if (!PyArg_ParseTuple(arguments, "y*iLiLh", &payload, &count, &timestamp, &attributes, &producer_id, &epoch))
+        return NULL;
+    Batch fields = {.attributes = attributes, .count = count, .max_timestamp = timestamp,
+                    .producer_id = producer_id, .producer_epoch = epoch};
+    PyObject *batch = new_batch(&fields, payload.buf, (size_t)payload.len);
+    PyBuffer_Release(&payload);
+    return batch;
+}

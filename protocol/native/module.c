@@ -94,15 +94,18 @@ static PyMethodDef methods[] = {
     {"decode", decode, METH_VARARGS, decode_doc},
     {"new_table", new_table, METH_VARARGS, new_table_doc},
     {"decode_message", (PyCFunction)(void (*)(void))decode_message, METH_FASTCALL, decode_message_doc},
+    {"decode_request", (PyCFunction)(void (*)(void))decode_request, METH_FASTCALL, decode_request_doc},
     {"encode_message", (PyCFunction)(void (*)(void))encode_message, METH_FASTCALL, encode_message_doc},
     {"encode_response", (PyCFunction)(void (*)(void))encode_response, METH_FASTCALL, encode_response_doc},
     {"encode_records", encode_records, METH_VARARGS, encode_records_doc},
+    {"build_batch", build_batch, METH_VARARGS, build_batch_doc},
     {"encode_offsets", (PyCFunction)(void (*)(void))encode_offsets, METH_FASTCALL, encode_offsets_doc},
+    {"store_offsets", (PyCFunction)(void (*)(void))store_offsets, METH_FASTCALL, store_offsets_doc},
     {NULL, NULL, 0, NULL},
 };
 
 /* __init__.py checks this number. Increase it when a function is changed or added. */
-enum { EDITION = 14 };
+enum { EDITION = 15 };
 
 static int initialize_module(PyObject *module)
 {

@@ -17,13 +17,19 @@ static const uint8_t *find_topic_id(Cursor headers)
     return NULL;
 }
 
-/* Copies the `topic_id` of a message. Returns 0 if that is not an id. */
-static int copy_topic_id(PyObject *message, uint8_t *topic_id)
+/* Returns the `topic_id` of a message, or NULL with an exception. */
+static PyObject *get_topic_id(PyObject *message)
 {
     static PyObject *name; /* A new string for each call would miss the attribute cache, and fill it. */
     if (name == NULL && (name = PyUnicode_InternFromString("topic_id")) == NULL)
-        return 0;
-    PyObject *value = PyObject_GetAttr(message, name);
+        return NULL;
+    return PyObject_GetAttr(message, name);
+}
+
+/* Copies the `topic_id` of a message. Returns 0 if that is not an id. */
+static int copy_topic_id(PyObject *message, uint8_t *topic_id)
+{
+    PyObject *value = get_topic_id(message);
     int is_good = value != NULL && PyBytes_Check(value) && PyBytes_Size(value) == TOPIC_ID_BYTES;
     if (is_good)
         memcpy(topic_id, PyBytes_AsString(value), TOPIC_ID_BYTES);

@@ -109,11 +109,12 @@ class MemoryLog:
 
     # ---- PartitionWriter
 
-    def defer_if_busy(self, topic_partition: TopicPartition, go_on: Callable[[], None]) -> bool:
-        if self.held_up is None:
-            return False
+    def is_busy(self, topic_partition: TopicPartition) -> bool:
+        return self.held_up is not None
+
+    def when_idle(self, topic_partition: TopicPartition, go_on: Callable[[], None]) -> None:
+        assert self.held_up is not None
         self.held_up.append(go_on)
-        return True
 
     def append(
         self,

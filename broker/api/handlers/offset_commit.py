@@ -10,7 +10,6 @@ from msgspec.structs import replace
 
 from broker.api.handlers.committed_topics import merge_results, split_committable
 from broker.api.handlers.context import RequestContext
-from broker.api.handlers.group_requests import client_of
 from broker.coordinator.groups.errors import commit_error
 from broker.coordinator.groups.offset_requests import TOPIC_ID_VERSION
 from broker.coordinator.runtime.results import ResultOrFuture, map_result
@@ -26,7 +25,7 @@ def handle(request: OffsetCommitRequest, context: RequestContext) -> ResultOrFut
         # There are no results to merge.
         if len(accepted) < len(request.topics):
             request = replace(request, topics=accepted)
-        return context.node.groups.commit_offsets(client_of(context), request)
+        return context.node.groups.commit_offsets(request, context.api_version)
     return _commit_and_merge(request, context, accepted, others)
 
 
@@ -41,5 +40,5 @@ def _commit_and_merge(
     ]
     if not accepted:
         return OffsetCommitResponse(topics=merge_results(refused, ()))
-    result = context.node.groups.commit_offsets(client_of(context), replace(request, topics=accepted))
+    result = context.node.groups.commit_offsets(replace(request, topics=accepted), context.api_version)
     return map_result(result, lambda response: OffsetCommitResponse(topics=merge_results(refused, response.topics)))

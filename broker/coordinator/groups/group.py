@@ -15,8 +15,9 @@ from typing import Any, Final, Generic, Protocol, TypeVar, cast
 import msgspec
 
 from protocol.coordinator.serde import CoordinatorRecord
-from protocol.ids import TopicPartition
 from protocol.messages.describe_groups import DescribeGroupsResponse
+from protocol.messages.offset_commit import OffsetCommitRequest
+from protocol.messages.txn_offset_commit import TxnOffsetCommitRequest
 from protocol.schema import Message
 
 MEMBER_EPOCH_VERSION: Final = 9
@@ -29,6 +30,8 @@ STREAMS_RECORD_TYPES: Final = frozenset({17, 19, 20, 21, 22, 23})
 The numbers are listed here because the StreamsGroup*Key classes that define them are imported only when a streams group
 exists.
 """
+
+CommittedTopic = OffsetCommitRequest.OffsetCommitRequestTopic | TxnOffsetCommitRequest.TxnOffsetCommitRequestTopic
 
 
 class ClientInfo(msgspec.Struct, frozen=True, gc=False):
@@ -103,11 +106,11 @@ class Group(Protocol):
         """
         ...
 
-    def check_commit(self, member: MemberIdentity, api_version: int, partitions: Iterable[TopicPartition]) -> None:
-        """Checks whether the sender may commit offsets of these partitions."""
+    def check_commit(self, member: MemberIdentity, api_version: int, topics: Iterable[CommittedTopic]) -> None:
+        """Checks whether the sender may commit the offsets in `topics`."""
         ...
 
-    def check_commit_in_transaction(self, member: MemberIdentity, partitions: Iterable[TopicPartition]) -> None: ...
+    def check_commit_in_transaction(self, member: MemberIdentity, topics: Iterable[CommittedTopic]) -> None: ...
 
     def check_fetch(self, member_id: str | None, epoch: int) -> None: ...
 

@@ -24,7 +24,7 @@ from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.new_partitions import NewPartitionCommits
 from broker.coordinator.groups.offset_records import offset_tombstones
 from broker.coordinator.groups.offset_requests import OffsetRequests
-from broker.coordinator.groups.offsets import NO_EXPIRY, OffsetAndMetadata, OffsetKey, OffsetStore, is_valid_for
+from broker.coordinator.groups.offsets import OffsetAndMetadata, OffsetKey, OffsetStore, is_valid_for
 from broker.coordinator.groups.settings import GroupSettings
 from broker.coordinator.groups.stale_commits import StaleCommits
 from broker.coordinator.groups.topic_growth import TopicGrowth
@@ -45,7 +45,6 @@ from protocol.ids import ZERO_UUID, TopicPartition, Uuid
 from protocol.messages.delete_groups import DeleteGroupsResponse
 from protocol.messages.describe_groups import DescribeGroupsResponse
 from protocol.messages.list_groups import ListGroupsResponse
-from protocol.messages.offset_commit import OffsetCommitRequest
 from protocol.schema import Buffer
 
 if TYPE_CHECKING:
@@ -138,6 +137,7 @@ class GroupShard:
             self._stale_commits,
             self._lost_offsets,
             self.new_partitions,
+            self._on_offsets_stored,
         )
         self._expiry = OffsetExpiry(
             topic_partition, self.groups, self.store, settings, timers, counters, retention_clock
@@ -196,32 +196,10 @@ class GroupShard:
         else:
             self.store.replay_pending(producer_id, group_id, key.topic, key.partition, committed)
 
-    def replay_commit(self, offset: int, request: OffsetCommitRequest, now_ms: int) -> None:
-        """Applies the offsets of an OffsetCommit directly from the request, without decoding their records. `offset` is
-        the log offset of the first record.
-
-        The commit must not have an expiry time or belong to a transaction.
-        """
-        self._ensure_group(request.group_id)
-        committed = self.store.committed
-        for topic in request.topics:
-            if not topic.partitions:
-                continue
-            stored = committed.of_topic(request.group_id, topic.name)
-            committed.count -= len(stored)
-            for each in topic.partitions:
-                stored[each.partition_index] = OffsetAndMetadata(
-                    each.committed_offset,
-                    each.committed_leader_epoch,
-                    each.committed_metadata or "",
-                    now_ms,
-                    NO_EXPIRY,
-                    topic.topic_id,
-                    offset,
-                )
-                offset += 1
-            committed.count += len(stored)
-        self._end_offset = offset
+    def _on_offsets_stored(self, group_id: str, end_offset: int) -> None:
+        """Does the rest of `replay` for a commit whose offsets are stored directly from the request."""
+        self._ensure_group(group_id)
+        self._end_offset = end_offset
 
     def _ensure_group(self, group_id: str) -> None:
         """Makes sure that a group exists, because one of its offsets is being stored.

@@ -59,18 +59,11 @@ class Offsets:
         partitions = None if topics is None else topics.get(topic)
         return None if partitions is None else partitions.get(partition)
 
-    def of_topic(self, group_id: str, topic: str) -> dict[int, OffsetAndMetadata]:
-        """Returns the mutable dict of a group's offsets in a topic, creating it if needed.
-
-        The caller must not leave the dict empty, and must update `self.count` when it adds or removes offsets.
-        """
-        try:
-            return self.by_group[group_id][topic]
-        except KeyError:
-            return self.by_group.setdefault(group_id, {}).setdefault(topic, {})
-
     def put(self, group_id: str, topic: str, partition: int, offset: OffsetAndMetadata) -> None:
-        partitions = self.of_topic(group_id, topic)
+        try:
+            partitions = self.by_group[group_id][topic]
+        except KeyError:
+            partitions = self.by_group.setdefault(group_id, {}).setdefault(topic, {})
         if partition not in partitions:
             self.count += 1
         partitions[partition] = offset

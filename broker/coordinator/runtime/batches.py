@@ -10,14 +10,8 @@ from protocol.coordinator.group import OffsetCommitValue
 from protocol.coordinator.serde import CoordinatorRecord, encode_key, encode_value
 from protocol.extensions.topic_id_header import TOPIC_ID_HEADER_BYTES, headers_of
 from protocol.native import native
-from protocol.records.batch import (
-    HEADER_BYTES,
-    NO_PARTITION_LEADER_EPOCH,
-    NO_PRODUCER_EPOCH,
-    NO_PRODUCER_ID,
-    TRANSACTIONAL_FLAG,
-)
-from protocol.records.builder import COVERED, RecordsBuilder, seal
+from protocol.records.batch import HEADER_BYTES, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, TRANSACTIONAL_FLAG
+from protocol.records.builder import RecordsBuilder
 from protocol.records.compression import compress
 from protocol.schema import TABLES
 
@@ -41,23 +35,20 @@ def batches_of(
     # The fast path, for one batch. The first record of each type takes the general path, which builds its table.
     payload = native.encode_records(TABLES, records, OffsetCommitValue) if native is not None else None
     if payload and (size_max is None or HEADER_BYTES + len(payload) + len(records) * RECORD_OVERHEAD_BYTES <= size_max):
-        return ((records, batch_of(payload, len(records), now_ms, compression, transaction)),)
+        return ((records, _batch_of(payload, len(records), now_ms, compression, transaction)),)
     return build_batches(records, now_ms, compression, size_max, transaction)
 
 
-def batch_of(
+def _batch_of(
     payload: bytes, count: int, now_ms: int, compression: int, transaction: TransactionContext | None
 ) -> bytes:
     """Wraps `count` already encoded records in a record batch."""
     if compression:
         payload = compress(compression, payload, None)
     if transaction is None:
-        attributes, producer_id, epoch = compression, NO_PRODUCER_ID, NO_PRODUCER_EPOCH
-    else:
-        attributes = compression | TRANSACTIONAL_FLAG
-        producer_id, epoch = transaction.producer_id, transaction.producer_epoch
-    header = COVERED.pack(attributes, count - 1, now_ms, now_ms, producer_id, epoch, BASE_SEQUENCE, count)
-    return seal(0, NO_PARTITION_LEADER_EPOCH, header, payload) + header + payload
+        return native.build_batch(payload, count, now_ms, compression, NO_PRODUCER_ID, NO_PRODUCER_EPOCH)
+    attributes = compression | TRANSACTIONAL_FLAG
+    return native.build_batch(payload, count, now_ms, attributes, transaction.producer_id, transaction.producer_epoch)
 
 
 def build_batches(

@@ -178,6 +178,10 @@ class _Reply(msgspec.Struct, eq=False):
             self.result.set_result(reply)
 
 
+def _not_started(entity: str) -> int:
+    raise AssertionError("the number of partitions is unknown while the coordinator is not active")
+
+
 class Coordinator(Generic[S]):
     def __init__(
         self,
@@ -189,7 +193,8 @@ class Coordinator(Generic[S]):
         clock: Clock,
     ) -> None:
         self._partitions: int | None = None
-        self.is_active = False
+        self.partition_for: Callable[[str], int] = _not_started
+        """Returns the partition of the internal topic that a group id or transactional id hashes to."""
         self.runtime: CoordinatorRuntime[S] = CoordinatorRuntime(topic, settings, make_shard, writer, alarms, clock)
 
     # ---- lifecycle
@@ -200,10 +205,10 @@ class Coordinator(Generic[S]):
         `partitions` is the partition count of the internal topic, or the configured count if the topic does not exist
         yet.
         """
-        self._partitions, self.is_active = partitions, True
+        self._partitions, self.partition_for = partitions, partitioner(partitions)
 
     def shutdown(self) -> None:
-        self._partitions, self.is_active = None, False
+        self._partitions, self.partition_for = None, _not_started
         self.runtime.close()
 
     def on_election(self, partition: int, leader_epoch: int) -> None:
@@ -219,10 +224,9 @@ class Coordinator(Generic[S]):
 
     # ---- state
 
-    def partition_for(self, entity: str) -> int:
-        """Returns the partition of the internal topic that a group id or transactional id hashes to."""
-        assert self._partitions is not None
-        return partitioner(self._partitions)(entity)
+    @property
+    def is_active(self) -> bool:
+        return self._partitions is not None
 
     @property
     def runtime_counters(self) -> RuntimeCounters:

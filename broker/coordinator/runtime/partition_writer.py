@@ -29,11 +29,12 @@ HighWatermarkListener: TypeAlias = Callable[[TopicPartition, int, int], None]
 class PartitionWriter(Protocol):
     """A coordinator's access to its log. Methods raise ApiError (such as NOT_LEADER_OR_FOLLOWER) or StorageError."""
 
-    def defer_if_busy(self, topic_partition: TopicPartition, go_on: Callable[[], None]) -> bool:
-        """Returns whether other work on the log, such as finishing a directory move, blocks appends.
+    def is_busy(self, topic_partition: TopicPartition) -> bool:
+        """Whether other work on the log, such as finishing a directory move, blocks appends."""
+        ...
 
-        If so, `go_on` is called when that work has finished.
-        """
+    def when_idle(self, topic_partition: TopicPartition, go_on: Callable[[], None]) -> None:
+        """Calls `go_on` when the work that blocks appends has finished. The log must be busy."""
         ...
 
     def append(

@@ -14,7 +14,7 @@ counterparts: CoordinatorShard, CoordinatorResult, CoordinatorPlayback.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Sequence
-from typing import Any, Generic, NamedTuple, Protocol, TypeAlias, TypeVar
+from typing import Generic, NamedTuple, Protocol, TypeAlias, TypeVar
 
 import msgspec
 
@@ -39,11 +39,11 @@ class EncodedRecords(msgspec.Struct):
 
     entity: str
     count: int
-    payload: bytes
-    """The encoded, uncompressed records of one batch, all with the batch's timestamp."""
-    replay: Callable[[int, Any], None]
-    """A function that applies the records to a shard. Its arguments are the first record's offset and the shard. It
-    must have the same effect as replaying the records one by one.
+    batch: bytes
+    """The complete record batch, which has `count` records."""
+    replay: Callable[[int], None]
+    """A function that applies the records to the shard, given the first record's offset. It must have the same effect
+    as replaying the records one by one.
     """
 
 

@@ -25,6 +25,9 @@ from pathlib import Path
 from typing import Any, Final
 from unittest.mock import patch
 
+from broker.api.dispatch import _read_client_id
+from broker.coordinator.groups.offset_requests import CommitResult, CommitTopicResult
+from broker.coordinator.groups.offsets import NO_EXPIRY, OffsetAndMetadata, Offsets
 from ops.build_native import TARGET, build_native
 from protocol.apis import request_header_version
 from protocol.compiler import holds_records
@@ -35,6 +38,7 @@ from protocol.extensions.topic_id_header import TOPIC_ID_HEADER
 from protocol.ids import Uuid
 from protocol.messages.fetch import FetchRequest
 from protocol.messages.header import RequestHeader
+from protocol.messages.heartbeat import HeartbeatRequest
 from protocol.messages.offset_commit import OffsetCommitRequest
 from protocol.messages.produce import ProduceRequest
 from protocol.records.batch import iter_batches
@@ -54,6 +58,7 @@ MODULE: Final = "protocol.native._native"
 CHECKED: Final = "-g -fsanitize=address,undefined -fno-sanitize-recover=all -fsanitize-coverage=trace-pc"
 CRC: Final = slice(17, 21)
 EXTREMES: Final = (b"\xff" * 4, b"\x7f\xff\xff\xff", b"\x80\0\0\0", b"\0\0\0\0", b"\xff" * 9 + b"\x01", b"\x80" * 6)
+CLIENT_IDS: Final = (b"\xff\xff", b"\0\0", b"\0\6client", b"\0\2\xe4x")
 KEPT_MAX: Final = 5000
 INPUT_BYTES_MAX: Final = 4096
 
@@ -276,7 +281,9 @@ def read_commit(native: Any, data: array[int]) -> None:
     request, _ = native.decode_message(table, data, 0, 1000) or (OffsetCommitRequest(), 0)
     for topic in request.topics[::2]:
         topic.topic_id = Uuid(b"i" * 16)
-    payload = native.encode_offsets(table, request, 5, 150)
+    encoded = native.encode_offsets(table, request, 5, 150, CommitTopicResult, CommitResult)
+    if encoded is None:
+        return
     expected = [
         (
             encode_key(OffsetCommitKey(group=request.group_id, topic=topic.name, partition=each.partition_index)),
@@ -294,7 +301,34 @@ def read_commit(native: Any, data: array[int]) -> None:
         for topic in request.topics
         for each in topic.partitions
     ]
-    assert payload in (None, b"".join(encode_record(index, 0, *each) for index, each in enumerate(expected)))
+    batch, count, topics = encoded
+    payload = b"".join(encode_record(index, 0, *each) for index, each in enumerate(expected))
+    assert batch == native.build_batch(payload, count, 5, 0, -1, -1) and batch[61:] == payload
+    assert count == len(expected) and batch[CRC] == crc32c(batch[CRC.stop :]).to_bytes(4, "big")
+    assert topics == [
+        CommitTopicResult(topic.name, topic.topic_id, [CommitResult(each.partition_index) for each in topic.partitions])
+        for topic in request.topics
+    ]
+    found, store = Offsets(), Offsets()
+    found.count = native.store_offsets(table, request, 5, 100, found.by_group, OffsetAndMetadata)
+    committed = [(topic, each) for topic in request.topics for each in topic.partitions]
+    for at, (topic, each) in enumerate(committed, 100):
+        fields = each.committed_offset, each.committed_leader_epoch, each.committed_metadata or "", 5, NO_EXPIRY
+        store.put(request.group_id, topic.name, each.partition_index, OffsetAndMetadata(*fields, topic.topic_id, at))
+    assert (found.by_group, found.count) == (store.by_group, store.count)
+
+
+def requests() -> list[bytes]:
+    return [bytes(8) + client_id + b"\0" + encode(HeartbeatRequest(group_id="g"), 4) for client_id in CLIENT_IDS]
+
+
+def read_request(native: Any, data: array[int]) -> None:
+    found = native.decode_request(sanitized_table(native, HeartbeatRequest, 4), data, True, 1000)
+    if found is not None:
+        source = bytes(data)
+        client_id, position = _read_client_id(source, int.from_bytes(source[8:10], "big", signed=True), True)
+        request, _ = generated_decoder(HeartbeatRequest, 4).function(source, position)
+        assert found == (request, len(source) - position, client_id)
 
 
 generated_decoder = cache(compile_decoder)
@@ -311,6 +345,7 @@ TARGETS: Final[Sequence[tuple[Run, Callable[[], list[bytes]]]]] = (
     (read_fetch, fetches),
     (read_message, messages),
     (read_commit, commits),
+    (read_request, requests),
     (read_batches, lambda: [*batches(), b"".join(batches()), INT64_MAX.to_bytes(8, "big") + batches()[1][8:]]),
     (scan_runs, consecutive_batches),
     (read_records, lambda: [bytes([each[60]]) + each[61:] for each in batches()]),

@@ -30,12 +30,11 @@ from broker.coordinator.groups.classic.members import (
     subscribed_topics,
     validates_positions,
 )
-from broker.coordinator.groups.group import GroupType, MemberIdentity
+from broker.coordinator.groups.group import CommittedTopic, GroupType, MemberIdentity
 from protocol.coordinator.group import GroupMetadataKey, GroupMetadataValue
 from protocol.coordinator.partitioning import java_string_hash
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.errors import ApiError, ErrorCode
-from protocol.ids import TopicPartition
 from protocol.messages.describe_groups import DescribeGroupsResponse
 from protocol.messages.join_group import JoinGroupRequest, JoinGroupResponse
 from protocol.messages.sync_group import SyncGroupResponse
@@ -284,7 +283,7 @@ class ClassicGroup:
         The method `supports` checks the protocols of a joining member.
         """
 
-    def check_commit(self, member: MemberIdentity, api_version: int, partitions: Iterable[TopicPartition]) -> None:
+    def check_commit(self, member: MemberIdentity, api_version: int, topics: Iterable[CommittedTopic]) -> None:
         if member.epoch < 0 and self.is_empty:
             return
         if member.epoch < 0 and not member.member_id and member.group_instance_id is None:
@@ -293,7 +292,7 @@ class ClassicGroup:
         if self.state is GroupState.COMPLETING_REBALANCE:
             raise ApiError(ErrorCode.REBALANCE_IN_PROGRESS)
 
-    def check_commit_in_transaction(self, member: MemberIdentity, partitions: Iterable[TopicPartition]) -> None:
+    def check_commit_in_transaction(self, member: MemberIdentity, topics: Iterable[CommittedTopic]) -> None:
         """Raises ApiError if the sender may not commit offsets in a transaction.
 
         A request without a member id is accepted, because TxnOffsetCommit has no member id before version 3. Commits

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from broker.coordinator.groups.group import MEMBER_EPOCH_VERSION, MemberIdentity
+from broker.coordinator.groups.group import MEMBER_EPOCH_VERSION, CommittedTopic, MemberIdentity
 from broker.coordinator.groups.modern.modern_group import E, GroupWithEpochs, T
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import TopicPartition
@@ -81,20 +81,20 @@ class CommittingGroup(GroupWithEpochs[E, T]):
         `is_subscribed_to` protects the offsets of topics in use.
         """
 
-    def check_commit(self, member: MemberIdentity, api_version: int, partitions: Iterable[TopicPartition]) -> None:
+    def check_commit(self, member: MemberIdentity, api_version: int, topics: Iterable[CommittedTopic]) -> None:
         if member.epoch < 0 and self.is_empty:
             return
         known = self.member(member.member_id)
         if not self._is_classic(known) and api_version < MEMBER_EPOCH_VERSION:
             raise ApiError(ErrorCode.UNSUPPORTED_VERSION)
-        self._check_epoch_of_commit(known, member.epoch, partitions)
+        self._check_epoch_of_commit(known, member.epoch, topics)
 
-    def check_commit_in_transaction(self, member: MemberIdentity, partitions: Iterable[TopicPartition]) -> None:
+    def check_commit_in_transaction(self, member: MemberIdentity, topics: Iterable[CommittedTopic]) -> None:
         if member.epoch < 0 and (self.is_empty or (not member.member_id and member.group_instance_id is None)):
             return
-        self._check_epoch_of_commit(self.member(member.member_id), member.epoch, partitions)
+        self._check_epoch_of_commit(self.member(member.member_id), member.epoch, topics)
 
-    def _check_epoch_of_commit(self, member: E, epoch: int, partitions: Iterable[TopicPartition]) -> None:
+    def _check_epoch_of_commit(self, member: E, epoch: int, topics: Iterable[CommittedTopic]) -> None:
         """Raises ApiError if a commit's member epoch is stale.
 
         The member may not have received its new epoch yet. So an older epoch is accepted if the member has owned every
@@ -102,6 +102,7 @@ class CommittingGroup(GroupWithEpochs[E, T]):
         """
         if epoch == member.epoch:
             return
+        partitions = (TopicPartition(topic.name, each.partition_index) for topic in topics for each in topic.partitions)
         if epoch < member.epoch and all(self._has_had(member, epoch, each) for each in partitions):
             return
         raise self._stale(member)

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from broker.coordinator.groups.group import GroupType, MemberIdentity
+from broker.coordinator.groups.group import CommittedTopic, GroupType, MemberIdentity
 from broker.coordinator.groups.modern.assignments import Partitions, union
 from broker.coordinator.groups.modern.modern_group import ModernGroup
 from broker.coordinator.groups.share import records
@@ -18,7 +18,6 @@ from broker.coordinator.groups.share.members import ShareMember
 from broker.coordinator.groups.share.state_partition_metadata import StatePartitionMetadata
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.errors import ApiError, ErrorCode
-from protocol.ids import TopicPartition
 
 
 class ShareGroup(ModernGroup[ShareMember]):
@@ -81,10 +80,10 @@ class ShareGroup(ModernGroup[ShareMember]):
     def check_classic_join(self) -> None:
         raise ApiError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
 
-    def check_commit(self, member: MemberIdentity, api_version: int, partitions: Iterable[TopicPartition]) -> None:
+    def check_commit(self, member: MemberIdentity, api_version: int, topics: Iterable[CommittedTopic]) -> None:
         self.check_delete_offsets()
 
-    def check_commit_in_transaction(self, member: MemberIdentity, partitions: Iterable[TopicPartition]) -> None:
+    def check_commit_in_transaction(self, member: MemberIdentity, topics: Iterable[CommittedTopic]) -> None:
         self.check_delete_offsets()
 
     def check_delete_offsets(self) -> None:

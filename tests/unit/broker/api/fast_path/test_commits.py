@@ -34,10 +34,15 @@ SETTINGS = (
 )
 
 
+def id_of(name):
+    return Uuid(name.encode()[:16].ljust(16))
+
+
 def random_commit(random):
     topics = [
         OffsetCommitRequest.OffsetCommitRequestTopic(
-            name=random.choice(("a", "a", "b", "b", "missing")),
+            name=name,
+            topic_id=id_of(name),
             partitions=[
                 OffsetCommitRequest.OffsetCommitRequestPartition(
                     partition_index=random.randrange(4 if random.random() < 0.1 else 3),
@@ -49,6 +54,7 @@ def random_commit(random):
             ],
         )
         for is_plain in [random.random() < 0.7] * random.choice((0, 1, 1, 1, 2, 3))
+        for name in [random.choice(("a", "a", "b", "b", "missing"))]
     ]
     request = OffsetCommitRequest(
         group_id=random.choice(("", "g", "g", "\u00fc" * 80)),
@@ -56,7 +62,7 @@ def random_commit(random):
         retention_time_ms=random.choice((-1, -1, 5000)),
         topics=topics,
     )
-    return request, random.choice((2, 7, 8, 9))
+    return request, random.choice((2, 7, 8, 9, 10))
 
 
 def random_fetch(random):
@@ -80,7 +86,7 @@ async def history(directory, codec, use_general_path):
     }
     async with mini_node(directory, properties) as node, connected(node) as client:
         for name, partitions in ("a", 3), ("b", 3), (GROUP_METADATA_TOPIC, 1):
-            node.random.uuid = lambda name=name: Uuid(name.encode()[:16].ljust(16))  # The records contain the ids.
+            node.random.uuid = lambda name=name: id_of(name)  # The records contain the ids.
             await node.create_topic(name, partitions)
         groups, replica = node.services.groups, node.replicas.find(GROUP_METADATA_TOPIC, 0)
         while not groups.active_shards():

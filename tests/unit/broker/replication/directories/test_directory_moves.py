@@ -216,12 +216,13 @@ async def test_the_loop_goes_on_while_the_last_step_waits_for_the_disk(
         await asyncio.sleep(0.05)
         assert not appended.done(), "it would be missing in the copy"
         coordinator_log, operations = CoordinatorLog(node.replicas, node.clock, node.executor, AsyncMock()), list[str]()
-        assert coordinator_log.defer_if_busy(T0, lambda: operations.append("went on"))
+        assert coordinator_log.is_busy(T0)
+        coordinator_log.when_idle(T0, lambda: operations.append("went on"))
         sync_of_names.may_end.set()
         await appended
     await done(node)
     assert operations == ["went on"]
-    assert not coordinator_log.defer_if_busy(T0, lambda: None)
+    assert not coordinator_log.is_busy(T0)
     assert replica_of(node).log.directory == f"{target}/t-0"
     assert await all_values(client) == [b"0", b"1", b"2", b"3", b"4", b"5"]
 

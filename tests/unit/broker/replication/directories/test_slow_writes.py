@@ -247,11 +247,12 @@ async def test_a_coordinator_waits_for_a_queued_write(node: MiniNode, disk: Slow
         def append() -> None:
             offsets.append(coordinator_log.append(name, batch(b"y"), replica.state.leader_epoch))
 
-        assert coordinator_log.defer_if_busy(name, append)
+        assert coordinator_log.is_busy(name)
+        coordinator_log.when_idle(name, append)
         assert offsets == []
         await client.receive(ProduceResponse, 12)
         await until(lambda: offsets == [3])
-        assert not coordinator_log.defer_if_busy(name, append)
+        assert not coordinator_log.is_busy(name)
 
 
 async def test_followers_hear_of_a_write_that_other_work_follows(node: MiniNode, disk: SlowDisk) -> None:
