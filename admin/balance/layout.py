@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple, TypeAlias
 
@@ -118,13 +118,18 @@ class Load:
 
 def broker_loads(layout: Layout) -> dict[int, Load]:
     """Returns the load (bytes, replicas and leaders) of each broker that is registered or has a replica."""
-    loads = {broker: Load() for broker in layout.brokers}
-    for partition in layout.partitions.values():
-        for broker in partition.replicas:
+    return count_loads(layout.brokers, ((each.replicas, each.leader, each.size) for each in layout.partitions.values()))
+
+
+def count_loads(brokers: Iterable[int], partitions: Iterable[tuple[Sequence[int], int | None, int]]) -> dict[int, Load]:
+    """Returns the load of `brokers` and of all others with a replica. A partition is (replicas, leader, size)."""
+    loads = {broker: Load() for broker in brokers}
+    for replicas, leader, size in partitions:
+        for broker in replicas:
             load = loads.get(broker) or loads.setdefault(broker, Load())
             load.replicas += 1
-            load.leaders += broker == partition.leader
-            load.bytes += partition.size
+            load.leaders += broker == leader
+            load.bytes += size
     return loads
 
 

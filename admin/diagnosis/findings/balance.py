@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import math
-from collections import defaultdict
 from collections.abc import Iterator
 from typing import Final
 
-from admin.balance.layout import Broker, Layout, Load, LogDir, Partition, apply_moves, broker_loads
+from admin.balance.layout import Broker, Layout, Load, LogDir, Partition, apply_moves, broker_loads, count_loads
 from admin.balance.planner import plan_rebalance
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
@@ -86,17 +85,13 @@ def _problems(loads: dict[int, Load]) -> dict[str, tuple[float, str]]:
 
 def _count_loads(snapshot: Snapshot) -> dict[int, Load]:
     """Returns the same as `broker_loads(_layout(snapshot))`, without the cost of building the layout."""
-    loads = defaultdict(Load, {each.id: Load() for each in snapshot.brokers})
     leaders_return = _do_leaders_return(snapshot)
-    for topic in snapshot.topics:
-        for each in topic.partitions:
-            leader = each.replicas[0] if leaders_return else each.leader
-            for broker in each.replicas:
-                load = loads[broker]
-                load.replicas += 1
-                load.leaders += broker == leader
-                load.bytes += each.size_bytes
-    return loads
+    partitions = [
+        (each.replicas, each.replicas[0] if leaders_return else each.leader, each.size_bytes)
+        for topic in snapshot.topics
+        for each in topic.partitions
+    ]
+    return count_loads((each.id for each in snapshot.brokers), partitions)
 
 
 def _do_leaders_return(snapshot: Snapshot) -> bool:
