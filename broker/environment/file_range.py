@@ -12,7 +12,8 @@ from typing import Final, Protocol
 from protocol.native import native as _native
 from protocol.wire import Buffer
 
-send_cached: Final[Callable[[int, Buffer, int, int, int], int] | None] = getattr(_native, "send_cached", None)
+SendCached = Callable[[int, Buffer, object, int, int, int, Buffer], int]
+send_cached: Final[SendCached | None] = getattr(_native, "send_cached", None)
 
 
 class ReadableFile(Protocol):
@@ -21,6 +22,8 @@ class ReadableFile(Protocol):
     def pread_nowait(self, size: int, offset: int) -> Buffer | None: ...
 
     def fileno(self) -> int: ...
+
+    def cache_window(self) -> object: ...
 
 
 class FileRange:
@@ -39,9 +42,9 @@ class FileRange:
     def __len__(self) -> int:
         return self.size
 
-    def send_cached(self, socket: int, head: Buffer, offset: int, size: int) -> int:
-        """Sends the bytes of `head`, and then uses sendfile to send `size` bytes of this range, starting at `offset`.
-        Returns the number of bytes sent.
+    def send_cached(self, socket: int, head: Buffer, offset: int, size: int, tail: Buffer) -> int:
+        """Sends the bytes of `head`, then `size` bytes at `offset` of this range with sendfile, and then the bytes of
+        `tail`. Returns the number of bytes sent.
 
         The socket must be non-blocking. Sending stops early when the socket is full, or at the first byte that is not
         in the page cache.
@@ -52,7 +55,7 @@ class FileRange:
         file = self.file.fileno()
         if send_cached is None or file < 0:
             return 0
-        return send_cached(socket, head, file, self.position + offset, size)
+        return send_cached(socket, head, self.file.cache_window(), file, self.position + offset, size, tail)
 
     def read_nowait(self, offset: int, size: int) -> Buffer | None:
         """Returns `size` bytes at `offset` of the range, or None if the read would block on the disk."""

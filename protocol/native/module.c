@@ -1,8 +1,9 @@
 /* The C extension: byte loops for which Python is too slow. It is optional; a node behaves the same without it.
  *
  * Each job has its own file. They are included below as one translation unit, so that the compiler inlines across them.
- * State that changes is kept only in objects that Python owns. The GIL is held while parsing, which takes microseconds, and
- * released around file and socket calls that may block. ops/build_native.py builds it against the limited API of Python 3.11.
+ * State that changes is kept only in objects that Python owns, except for a count of mappings in page_cache.c. The GIL is
+ * held while parsing, which takes microseconds, and released around file and socket calls that may block.
+ * ops/build_native.py builds it against the limited API of Python 3.11.
  */
 #define _GNU_SOURCE
 #define PY_SSIZE_T_CLEAN
@@ -105,7 +106,7 @@ static PyMethodDef methods[] = {
 };
 
 /* __init__.py checks this number. Increase it when a function is changed or added. */
-enum { EDITION = 15 };
+enum { EDITION = 16 };
 
 static int initialize_module(PyObject *module)
 {

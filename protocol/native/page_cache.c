@@ -5,32 +5,6 @@
 /* The range of one page cache query. A page is at least 4 KB. */
 #define LOOK_BYTES (1024 * 1024)
 
-/* Returns the length of the cached prefix of the range, or 0 if that is unknown. */
-static size_t cached_bytes(int fd, off_t offset, size_t size)
-{
-    static size_t page_bytes = 0;
-    unsigned char resident[LOOK_BYTES / 4096 + 1];
-    if (page_bytes == 0)
-        page_bytes = (size_t)sysconf(_SC_PAGESIZE);
-    size_t before = (size_t)offset % page_bytes;
-    size_t length = before + size;
-    size_t pages = (length + page_bytes - 1) / page_bytes;
-    if (pages > sizeof resident)
-        return 0;
-    void *map = mmap(NULL, length, PROT_READ, MAP_SHARED, fd, offset - (off_t)before);
-    if (map == MAP_FAILED)
-        return 0;
-    size_t found = 0;
-    if (mincore(map, length, resident) == 0)
-        while (found < pages && resident[found] & 1)
-            found++;
-    munmap(map, length);
-    size_t bytes = found * page_bytes;
-    if (bytes <= before)
-        return 0;
-    return bytes - before < size ? bytes - before : size;
-}
-
 #ifndef RWF_NOWAIT
 /* With old system headers, only the call without flags is available. */
 #define preadv2(fd, parts, count, offset, flags) ((void)(flags), preadv(fd, parts, count, offset))
@@ -81,11 +55,17 @@ typedef struct {
 
 #define WINDOW_NAME "protocol.native._native.window"
 #define WINDOW_BYTES ((size_t)64 * 1024 * 1024)
+/* A process has a limited number of mappings and addresses. Above this many windows, sending keeps no further ones. */
+#define KEPT_WINDOWS_MAX (sizeof(void *) > 4 ? 256 : 4)
+
+static size_t mapped_windows;
 
 static void close_window(Window *window)
 {
-    if (window->map != NULL)
+    if (window->map != NULL) {
         munmap(window->map, window->length);
+        mapped_windows--;
+    }
     window->map = NULL;
 }
 
@@ -107,10 +87,11 @@ static int move_window(Window *window, int fd, off_t offset, size_t size)
     if (map == MAP_FAILED)
         return 0;
     *window = (Window){map, start, length};
+    mapped_windows++;
     return 1;
 }
 
-/* Like cached_bytes. */
+/* Returns the length of the cached prefix of the range, or 0 if that is unknown. The GIL protects the window. */
 static size_t cached_in_window(Window *window, int fd, off_t offset, size_t size)
 {
     unsigned char resident[LOOK_BYTES / 4096];
@@ -135,7 +116,7 @@ static size_t cached_in_window(Window *window, int fd, off_t offset, size_t size
     return from - at < size ? from - at : size;
 }
 
-PyDoc_STRVAR(new_window_doc, "new_window() -> what read_resident wants for each file; it is not to outlive the file");
+PyDoc_STRVAR(new_window_doc, "new_window() -> what read_resident and send_cached want for each file; it is not to outlive the file");
 
 static PyObject *new_window(PyObject *Py_UNUSED(module), PyObject *Py_UNUSED(none))
 {
@@ -151,8 +132,7 @@ static PyObject *new_window(PyObject *Py_UNUSED(module), PyObject *Py_UNUSED(non
 PyDoc_STRVAR(read_resident_doc,
              "read_resident(window, fd, size, offset) -> as read_cached, where there is no RWF_NOWAIT (overlayfs, NFS, FUSE)");
 
-/* The read blocks if a page is evicted right after the check, which is rare even under memory pressure. The GIL
- * protects the window. */
+/* The read blocks if a page is evicted right after the check, which is rare even under memory pressure. */
 static PyObject *read_resident(PyObject *Py_UNUSED(module), PyObject *args)
 {
     PyObject *capsule;
@@ -177,55 +157,70 @@ static PyObject *read_resident(PyObject *Py_UNUSED(module), PyObject *args)
     return read_bytes(fd, cached, (off_t)offset, 0);
 }
 
-static size_t send_file(int socket, int file, off_t offset, size_t size)
+/* Sends bytes on a socket that does not block, and adds how many it took. Returns whether it took all. */
+static int send_bytes(int socket, const Py_buffer *bytes, int flags, size_t *taken)
 {
-    size_t taken = 0;
-    while (taken < size) {
-        size_t piece = size - taken < LOOK_BYTES ? size - taken : LOOK_BYTES;
-        size_t cached = cached_bytes(file, offset, piece);
+    ssize_t count = 0;
+    if (bytes->len > 0)
+        do
+            count = send(socket, bytes->buf, (size_t)bytes->len, MSG_DONTWAIT | MSG_NOSIGNAL | flags);
+        while (count < 0 && errno == EINTR);
+    if (count > 0)
+        *taken += (size_t)count;
+    return count == bytes->len;
+}
+
+/* Like send_bytes, for a range of a file. It stops at the first page that is not cached. */
+static int send_file(int socket, Window *window, int file, off_t offset, size_t size, size_t *taken)
+{
+    while (size > 0) {
+        size_t piece = size < LOOK_BYTES ? size : LOOK_BYTES;
+        size_t cached = cached_in_window(window, file, offset, piece);
         if (cached == 0)
-            break;
-        ssize_t count = sendfile(socket, file, &offset, cached);
-        if (count < 0 && errno == EINTR)
-            continue;
-        if (count <= 0)
-            break;
-        taken += (size_t)count;
-        if ((size_t)count < piece)
-            break;
+            return 0;
+        ssize_t count;
+        Py_BEGIN_ALLOW_THREADS
+        do
+            count = sendfile(socket, file, &offset, cached);
+        while (count < 0 && errno == EINTR);
+        Py_END_ALLOW_THREADS
+        if (count > 0)
+            *taken += (size_t)count;
+        if (count != (ssize_t)piece)
+            return 0;
+        size -= piece;
     }
-    return taken;
+    return 1;
 }
 
 PyDoc_STRVAR(send_cached_doc,
-             "send_cached(socket, head, file, offset, size) -> how many bytes, of head and what the page cache has of the\n"
-             "file's, a socket that does not block took at once. What stops it, an error too, the next write will tell.");
+             "send_cached(socket, head, window, file, offset, size, tail) -> int\n\n"
+             "Sends `head`, a range of a file and `tail` on a socket that does not block. Returns how many bytes it took.\n"
+             "Sending stops at a full socket, at a page that is not cached, or at an error, which the next write reports.");
 
 static PyObject *send_cached(PyObject *Py_UNUSED(module), PyObject *args)
 {
     int socket, file;
-    Py_buffer head;
+    Py_buffer head, tail;
+    PyObject *capsule, *result = NULL;
     long long offset;
     Py_ssize_t size;
-    if (!PyArg_ParseTuple(args, "iy*iLn", &socket, &head, &file, &offset, &size))
+    if (!PyArg_ParseTuple(args, "iy*OiLny*", &socket, &head, &capsule, &file, &offset, &size, &tail))
         return NULL;
-    if (offset < 0 || size < 0) {
-        PyBuffer_Release(&head);
+    Window *window = PyCapsule_GetPointer(capsule, WINDOW_NAME);
+    if (window != NULL && (offset < 0 || size < 0))
         PyErr_SetString(PyExc_ValueError, "negative offset or size");
-        return NULL;
+    else if (window != NULL) {
+        size_t taken = 0;
+        int was_mapped = window->map != NULL;
+        if (send_bytes(socket, &head, size ? MSG_MORE : 0, &taken) &&
+            send_file(socket, window, file, (off_t)offset, (size_t)size, &taken))
+            send_bytes(socket, &tail, 0, &taken);
+        if (!was_mapped && mapped_windows > KEPT_WINDOWS_MAX)
+            close_window(window);
+        result = PyLong_FromSize_t(taken);
     }
-    ssize_t taken = 0;
-    Py_BEGIN_ALLOW_THREADS
-    if (head.len > 0) {
-        do
-            taken = send(socket, head.buf, (size_t)head.len, MSG_DONTWAIT | MSG_NOSIGNAL | (size ? MSG_MORE : 0));
-        while (taken < 0 && errno == EINTR);
-        if (taken < 0)
-            taken = 0;
-    }
-    if (taken == head.len)
-        taken += (ssize_t)send_file(socket, file, (off_t)offset, (size_t)size);
-    Py_END_ALLOW_THREADS
     PyBuffer_Release(&head);
-    return PyLong_FromSsize_t(taken);
+    PyBuffer_Release(&tail);
+    return result;
 }

@@ -6,7 +6,6 @@ import asyncio
 import os
 import socket
 import struct
-from collections.abc import Callable
 from pathlib import Path
 from random import Random
 
@@ -20,7 +19,6 @@ from broker.network.server.quota import ConnectionLimits
 from broker.network.server.receiver import SPARING_BYTES
 from broker.network.sockets import bind
 from protocol.apis import API_VERSIONS
-from protocol.wire import Buffer
 from storage.files import DiskFiles
 from tests.support.needs import needs_linux
 from tests.support.waiting import DEADLINE_S, NEVER_S, until
@@ -172,23 +170,49 @@ async def test_ranges_of_a_file_are_sent_in_order(tmp_path: Path, monkeypatch: p
         assert await client.receive() == b"next"
 
 
-SendCached = Callable[[int, Buffer, int, int, int], int]
-
-
-def reluctant(send_cached: SendCached) -> SendCached:
-    """Sends nothing, or part of the header or file, like a full socket or a cold page. The random seed is fixed."""
+def reluctant(send_cached):
+    """Sends nothing, or part of the header, file or tail, like a full socket or a cold page. The seed is fixed."""
     random = Random(7)
 
-    def send(socket: int, head: Buffer, file: int, offset: int, size: int) -> int:
-        match random.randrange(3):
+    def send(socket, head, window, file, offset, size, tail):
+        match random.randrange(4):
             case 0:
                 return 0
             case 1 if head:
-                return send_cached(socket, memoryview(head)[: random.randrange(len(head)) + 1], file, offset, 0)
+                head, size, tail = memoryview(head)[: random.randrange(len(head)) + 1], 0, b""
+            case 2:
+                tail = tail[: random.randrange(len(tail) + 1)]
             case _:
-                return send_cached(socket, head, file, offset, random.randrange(size + 1))
+                size, tail = random.randrange(size + 1), b""
+        return send_cached(socket, head, window, file, offset, size, tail)
 
     return send
+
+
+async def test_random_responses_are_the_same_with_and_without_sendfile(tmp_path, monkeypatch):
+    needs_linux("other systems send no files past the transport")
+    random, content = Random(1), os.urandom(50_000)
+    (tmp_path / "log").write_bytes(content)
+    file, send_cached = DiskFiles().open(str(tmp_path / "log")), file_range_module.send_cached
+    ways = (send_cached, reluctant(send_cached), None)
+    monkeypatch.setattr(sender_module, "FILE_TURN_BYTES", 20_000)
+    async with serving() as harness:
+        client = await harness.connect()
+        await until(lambda: harness.server.connection_count == 1)
+        (connection,) = harness.server.connections
+        connection._transport.get_extra_info("socket").setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        for _ in range(200):
+            parts, expected = [], b""
+            for _ in range(random.randint(1, 4)):
+                position, size = random.randrange(20_000), random.choice((1, 3, 5000, 20_000, 20_001))
+                data = content[position : position + size]
+                parts.append(random.choice((data, FileRange(file, position, size))))
+                expected += data
+            harness.toy.parts[b"f"] = parts
+            for way in ways:
+                monkeypatch.setattr(file_range_module, "send_cached", way)
+                client.send(*[b"af"] * (count := random.randint(1, 2)))
+                assert [await client.receive() for _ in range(count)] == [expected] * count
 
 
 @pytest.mark.parametrize("way", ["past the transport", "reluctantly", "by reading"])
@@ -198,14 +222,14 @@ async def test_large_ranges_are_whole_and_in_order(way: str, tmp_path: Path, mon
     send_cached = file_range_module.send_cached
     passed = 0
 
-    def counted(socket: int, head: Buffer, file: int, offset: int, size: int) -> int:
+    def counted(*arguments):
         nonlocal passed
         assert send_cached is not None, "the C extension is missing"
-        taken = send_cached(socket, head, file, offset, size)
+        taken = send_cached(*arguments)
         passed += taken
         return taken
 
-    ways: dict[str, SendCached | None] = {
+    ways = {
         "past the transport": counted,
         "reluctantly": reluctant(counted),
         "by reading": None,
