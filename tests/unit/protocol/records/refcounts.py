@@ -94,6 +94,7 @@ def drifts(function, arguments):
 
 def main(library):
     native = module_from_spec(spec_from_loader(compiled.MODULE, ExtensionFileLoader(compiled.MODULE, library)))
+    native.__loader__.exec_module(native)  # This sets up the checksums.
     _spare_references = [None, True, False] * 100_000  # A drift is to be reported, not to abort the process.
     gc.disable()
     sender, receiver = socket.socketpair()
