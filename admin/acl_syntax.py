@@ -1,6 +1,6 @@
 """Parses and prints the ACL syntax of the commands: `User:alice read,write topic orders group readers-*`.
 
-A name that ends with `*` is a prefix, and `*` alone is the wildcard. Pure.
+A name that ends with `*` is a prefix, and `*` alone is the wildcard. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -109,11 +109,11 @@ def entries(wanted: AclSpec, permission: Permission, host: str) -> dict[Pattern,
 
 
 def _is_for_others(word: str, pattern: Pattern, wanted: AclSpec) -> bool:
-    """Whether the role `word` must be skipped for the resource `pattern`, because the role is meant for another
-    resource in the command `wanted`.
+    """Whether `word` is a role that is meant only for resources other than `pattern`.
 
-    A role is `produce` or `consume`. Take the command `produce,consume topic orders group readers`. The role `produce`
-    is meant only for the topic. So the result is True if `word` is `produce` and `pattern` is the group `readers`.
+    A role is `produce` or `consume`. One command (`wanted`) can name several roles and resources, as in
+    `produce,consume topic orders group readers`. Here `consume` applies to both resources, but `produce` applies only
+    to the topic. So the result is True for `produce` and the group `readers`.
     """
     return (
         word in ROLES
@@ -124,7 +124,11 @@ def _is_for_others(word: str, pattern: Pattern, wanted: AclSpec) -> bool:
 
 
 def _operations(word: str, pattern: Pattern) -> Sequence[Operation]:
-    """Returns the ACL operations that `word`, a role such as `produce` or an operation name, means for a resource."""
+    """Returns the ACL operations that `word` stands for on the resource `pattern`.
+
+    `word` is either a single operation such as `read`, or a role such as `produce`. Raises AclSyntaxError if `word`
+    does not apply to this type of resource.
+    """
     kind = _KIND_WORDS[pattern.type]
     if word in ROLES:
         if pattern.type not in ROLES[word]:

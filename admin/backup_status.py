@@ -36,9 +36,9 @@ class BackupStatus(NamedTuple):
     This time keeps advancing while the cluster is idle, even though the backup then writes no new backup point.
     """
     age_ms: int | None = None
-    """How long ago the backup last had all of the cluster's data (the time in `current_ms`).
+    """The age of the backup: the time that has passed since `current_ms`.
 
-    The broker measures this, so clock skew has no effect. None if the broker's release is too old to report it.
+    The broker measures the age, so clock skew has no effect. None if the broker's release is too old to report it.
     """
     proven_point: int | None = None
     proven_age_ms: int | None = None

@@ -1,8 +1,10 @@
 """The formats in which `consume` and the console can show a key, a value or a header. Pure.
 
-Numbers are big-endian and UUIDs are text, as Kafka's serializers write them. A windowed key of Kafka Streams wraps an
-inner key. Its format may name the inner key's format too, as in `time-window:int64`. Records with a schema id are
-decoded by `client/schemas`.
+Numbers are big-endian and UUIDs are text, as Kafka's serializers write them. Records with a schema id are decoded by
+`client/schemas`.
+
+A windowed key of Kafka Streams consists of an ordinary key and a window. A format name can describe both parts:
+`time-window:int64` means a time window with an int64 key.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Detects changes of settings that a cluster accepts, but that have no effect."""
+"""Detects configuration changes that have no effect even though the cluster accepts them."""
 
 from __future__ import annotations
 

@@ -38,12 +38,12 @@ def readable_json(data: bytes, depth: int = DEPTH_MAX) -> bytes:
 def unescaped_forms(values: Sequence[bytes]) -> Iterator[bytes]:
     """Yields the text of `values` with JSON escapes decoded, so that a search for `é` also finds its escaped form.
 
-    Each yielded item has all `values`, joined by zero bytes. A JSON string can itself contain JSON, so escapes can be
-    nested. The first item has one level of escapes decoded, the second has two levels decoded, and so on.
+    The `values` are first joined into one text, separated by zero bytes. This function yields several forms of that
+    text. A JSON string can itself contain JSON, so escapes can be nested. The first form has one level of escapes
+    decoded, the second has two levels decoded, and so on.
 
-    A search must also find the text as it is displayed. The displayed text comes from `readable_json`, which decodes
-    some escapes and keeps others. If `values` may have escapes of both kinds, the displayed text is yielded as a last
-    item.
+    A search must also find the text as `readable_json` displays it, with only some of the escapes decoded. This
+    displayed form is yielded last, if it may differ from the other forms.
     """
     joined = b"\0".join(values)
     form = joined

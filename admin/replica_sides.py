@@ -127,9 +127,9 @@ def plan_keep(
 
 
 def describe_tiered_records(name: TopicPartition, broker: int, reply: RecopyReply) -> Iterator[str]:
-    """Yields messages about the offsets at which tiered storage still has, or may have, the wrong records.
+    """Yields warnings that tiered storage still has records from the replicas that `keep-replica` discards.
 
-    The wrong records are those of the replicas that `keep-replica` discards.
+    The warnings list the offsets of those records, and any offsets that could not be checked.
     """
     for ranges, verb in (
         (reply.wrong_offsets, "has"),

@@ -30,9 +30,9 @@ def check_not_built_in(client: Client, user: str) -> None:
 
 
 def describe_open_sessions(client: Client) -> list[str]:
-    """Returns a warning if some nodes let a user's open connections keep working after the user's password is revoked.
+    """Returns a warning about the nodes on which revoking a password does not affect open connections.
 
-    Only nodes that `barnabas init` has set up are checked.
+    The list is empty if there are no such nodes. Only nodes that `barnabas init` has set up are checked.
     """
     keeping = []
     with suppress(ClientError), client.timeout(TIMEOUT_S):

@@ -41,10 +41,10 @@ class _Step(NamedTuple):
     points: dict[int, SeriesPoint]
     missing_brokers: tuple[int, ...]
     lost_brokers: tuple[int, ...] = ()
-    """The brokers in `missing_brokers` that may have been running, but whose recorded data is lost or unreachable.
+    """The brokers whose metrics for this time step are lost or unreachable. This is a subset of `missing_brokers`.
 
-    Such a broker may have coordinated consumer groups, so the step's group metrics may be incomplete. The other brokers
-    in `missing_brokers` were down, and had no group metrics to record.
+    Such a broker may have been running and coordinating consumer groups, so the step's group metrics may be incomplete.
+    The rest of `missing_brokers` were down, and had no group metrics to record.
     """
     down_brokers: tuple[int, ...] = ()
     """The brokers that are known to have been down or fenced for part of this time step."""
@@ -81,9 +81,9 @@ class ClusterSeries:
                     points[point.number][broker] = point
         recorded_samples = max(each.recorded_samples for each in self.replies.values())
         self.first_start_ms = None if recorded_samples > call.count * call.resolution else self._find_first_start()
-        """The time at which the cluster's very first broker started, and so began to record metrics.
+        """The time of the first broker start in the cluster's history.
 
-        None if that was before the requested time range.
+        None if the cluster is older than the requested time range, or if the brokers no longer remember that start.
         """
         self._steps = list(self._make_steps(points.values()))
         if window_ms is not None:
@@ -128,12 +128,12 @@ class ClusterSeries:
     def _is_joining(self, broker: int, at_ms: int, *, has_point: bool) -> bool:
         """Whether `broker` is a new broker that joins the cluster during the time step that begins at `at_ms`.
 
-        A broker joins in the step in which it starts for the very first time. If it also restarts in that step, the
-        result is False.
+        A broker joins in the step in which it starts for the very first time. `has_point` says whether the broker
+        recorded data for the step:
 
-        `has_point` says whether the broker recorded data for the step. A new broker registers first, and records its
-        start a little later. The recorded start may thus fall just after the step in which the broker registered. So a
-        broker without data also counts as joining if it first starts up to `REGISTRATION_MS_MAX` after the step.
+        - With data, the first start must be within the step, and the broker must not have restarted in that step.
+        - Without data, the first start may also be at most `REGISTRATION_MS_MAX` after the step. The reason is that a
+          new broker registers first, and records its start a little later.
         """
         if (reply := self.replies.get(broker)) is None or not reply.starts_ms:
             return False
@@ -280,8 +280,8 @@ class ClusterSeries:
     def find_registered_brokers(self) -> set[int]:
         """Returns the ids of the registered brokers, including those that are down.
 
-        Each data point lists the registered brokers. The result combines the lists from each broker's newest data
-        point.
+        Every broker records in its data points which brokers are registered. Only each broker's newest data point is
+        used, and the result is the union of these points' ids.
         """
         return {broker for each in self.replies.values() if each.points for broker in each.points[-1].brokers}
 

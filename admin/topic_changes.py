@@ -55,9 +55,10 @@ def check_added_partitions(client: Client, added: Mapping[str, range | None]) ->
     Call this before adding the partitions. `added` has each topic's new partition numbers, or None if they are not
     chosen yet.
 
-    A group with `auto.offset.reset=latest` skips whatever is written to a new partition before the group starts reading
-    it. A Barnabas coordinator prevents that by committing the new partition's start offset for the group. It does so
-    for groups that subscribe to the topic and have committed offsets in it, so these groups get no warning.
+    A group with `auto.offset.reset=latest` skips the records that reach a new partition before the group starts reading
+    there. A Barnabas coordinator can protect the group by committing the new partition's start offset. But the
+    coordinator protects only groups that subscribe to the topic and already have committed offsets in it. The warnings
+    name the groups that may be unprotected.
     """
     if not added:
         return {}

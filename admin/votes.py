@@ -42,10 +42,11 @@ class VoterStatus(NamedTuple):
         """The controllers that are running again with a new disk, but are not voters yet.
 
         The quorum lists such a controller twice under one node id: as an observer with its new directory id, and as a
-        voter with its old directory id. An observer is included only if that voter is down or lagging.
+        voter with its old directory id. The result has each observer that shares its node id with a down or lagging
+        voter.
 
-        An observer with the node id of a healthy voter is only the stale entry of a replaced machine. The quorum keeps
-        listing such an entry for five minutes.
+        An observer can also share its node id with a healthy voter. Such an observer is left out, because it is only
+        the stale entry of a replaced machine. The quorum keeps listing a stale entry for five minutes.
         """
         return sorted(each for each in self.observers if each.id in self.silent)
 

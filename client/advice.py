@@ -39,9 +39,9 @@ def advising_for(
     """Sets the connection options, such as the bootstrap servers, that suggested commands include. The options apply
     until the `with` block ends.
 
-    Commands find some configuration files without --command-config: a profile, or the generated admin.properties. If
-    `command_config` is such a file, `saved_as` is a description of it for the user. Suggested commands then leave out
-    --command-config, unless they connect to another address.
+    `command_config` is the path of the client's configuration file. If the file is a profile or the generated
+    admin.properties, `saved_as` describes the file for the user. `barnabas` finds these two kinds of file without
+    --command-config. So a suggested command omits that option, unless the command connects to another address.
     """
     _given.append(_ConnectionOptions(bootstrap, command_config, profile, saved_as, is_default_node))
     try:

@@ -27,7 +27,9 @@ _LISTENER_KEYS: Final = ("advertised.listeners", "listeners")
 def read_inter_broker_host(settings: Mapping[str, str | None], listed: Address) -> str | None:
     """Returns the host of a broker's inter-broker listener, or None if its settings do not show it.
 
-    `listed` is the broker's address in the metadata.
+    The settings may give the listener no host, or a wildcard such as 0.0.0.0. The function then falls back on `listed`,
+    which is the broker's address in the Metadata response. The host of `listed` is used only if `listed` has the same
+    port as the inter-broker listener.
     """
     wanted = next(filter(None, map(settings.get, _NAME_KEYS)), "")
     for entry in next(filter(None, map(settings.get, _LISTENER_KEYS)), "").split(","):
@@ -43,9 +45,11 @@ def read_inter_broker_host(settings: Mapping[str, str | None], listed: Address) 
 def complete_hosts(listed: Mapping[int, str], reported: Mapping[int, str | None]) -> dict[int, str | None]:
     """Returns the host of each broker's inter-broker listener, or None where it is unknown.
 
-    `reported` has the inter-broker hosts of the brokers that could be asked. `listed` has the hosts of all brokers in
-    the client's Metadata response. If the two agree wherever both are known, the brokers evidently use one host for
-    both listeners. The missing hosts are then taken from `listed`.
+    `listed` has every broker's host from the client's Metadata response. `reported` has the inter-broker hosts, but
+    only for the brokers that could be asked.
+
+    Often, every reported host equals the same broker's listed host. The function then assumes that this holds for the
+    remaining brokers too, and returns the listed hosts.
     """
     are_same = all(host in (None, listed[broker]) for broker, host in reported.items())
     return {broker: host if are_same else reported.get(broker) for broker, host in listed.items()}

@@ -25,8 +25,9 @@ class LeaderEpochs:
         self._positions: dict[TopicPartition, int] = {}
         """The leader epoch of the last record before each partition's position."""
         self._validated: dict[TopicPartition, int] = {}
-        """For each partition, the epoch of the leader that last checked the read position for truncation, or that
-        served the last record.
+        """For each partition, the leader epoch in which the read position was last known to be valid.
+
+        A position is known to be valid after a check for truncation, and after the current leader has served a record.
         """
 
     def of_leader(self, partition: TopicPartition) -> int:

@@ -22,11 +22,13 @@ from protocol.messages.sync_group import SyncGroupRequest, SyncGroupResponse
 R = TypeVar("R", JoinGroupResponse, SyncGroupResponse, HeartbeatResponse)
 
 LOOKUPS_BEFORE_TOPIC: Final = 8
-"""The number of failed coordinator lookups after which `Membership.others` checks whether `__consumer_offsets` exists.
+"""On a secured cluster, the number of failed coordinator lookups before `Membership.others` checks whether
+`__consumer_offsets` exists.
 
-A cluster with too few brokers cannot create that topic, so without the check the lookups would fail forever. On a
-secured cluster, the authorizer may deny the check and log the denial, so the check is put off. On other clusters, the
-check is made at once.
+A cluster with too few brokers cannot create that topic. Without the check, the lookups would fail forever.
+
+An unsecured cluster is checked before the first lookup. A secured cluster is checked later, because its authorizer may
+deny the check and log the denial.
 """
 
 

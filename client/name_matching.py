@@ -28,8 +28,8 @@ def match_names(wanted: Sequence[str], known: Collection[str], kind: str, *, wit
     An item is a name, or a pattern such as `order*`. If `wanted` is empty, everything matches. Raises UnknownNameError
     if an item matches nothing. `kind` is the noun for that error message, such as "topic".
 
-    By default, a pattern must begin with an internal topic's underscores to match that topic: `__*` matches
-    `__consumer_offsets`, but `*` does not. `with_internal` lifts this restriction.
+    By default, `*` does not match an internal topic such as `__consumer_offsets`. The pattern must spell out the
+    leading underscores, as in `__*`. With `with_internal`, internal topics match like any other topic.
     """
     from fnmatch import fnmatchcase
 

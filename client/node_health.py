@@ -41,8 +41,8 @@ def ask_health(client: Client, broker: int) -> HealthStatus | None:
 def find_unreachable(reports: Mapping[int, HealthReport], after_ms: int) -> list[UnreachableListener]:
     """Returns the listeners that at least one node has been unable to reach for `after_ms`.
 
-    Each listener appears once, with the ids of all nodes that cannot reach it. The details come from one such node's
-    report. A node that could reach the listener earlier is preferred.
+    Each listener appears once, with the ids of all nodes that cannot reach it. The details of the failure come from the
+    report of just one of these nodes. If possible, that is a node that has reached the listener in the past.
     """
     failures: dict[tuple[int, str], dict[int, ListenerHealth]] = {}
     for witness, report in reports.items():

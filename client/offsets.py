@@ -46,9 +46,9 @@ def leaders(client: Client, topics: Collection[str], operation: str = "describe"
 
     Topics that do not exist are left out.
 
-    `operation` affects only the error message if access is denied: it is the permission that the user is told to get.
-    The lookup itself needs only Describe. A caller that will read the topics next should pass `read`. Read includes
-    Describe, so the user then needs to add only one ACL.
+    If access is denied, the error message tells the user to get an ACL for `operation`. The argument has no other
+    effect, and the lookup itself needs only Describe. A caller that will read the topics next should pass `read`. Read
+    includes Describe, so the user then needs to add only one ACL.
     """
     wanted = [MetadataRequest.MetadataRequestTopic(name=name) for name in sorted(topics)]
     request = MetadataRequest(topics=wanted, allow_auto_topic_creation=False)
@@ -161,7 +161,9 @@ def end_offsets_from(
 
 
 def unusable_logs(client: Client, leader: int, partitions: Collection[TopicPartition]) -> list[TopicPartition]:
-    """Returns the partitions that a broker leads without being able to read or write their logs."""
+    """Returns those of the `partitions` for which the broker `leader` reports KAFKA_STORAGE_ERROR. The broker cannot
+    read or write their logs.
+    """
     return find_unusable(end_offsets_from(client, leader, by_topic(partitions)))
 
 

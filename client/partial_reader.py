@@ -47,7 +47,10 @@ class PartialReader:
         self._has_waited = False
 
     def offsets(self, wanted: Mapping[TopicPartition, int]) -> dict[TopicPartition, Offset]:
-        """Returns the offsets at the given timestamps, omitting the partitions whose leader does not report one."""
+        """Looks up an offset in each partition. `wanted` has the ListOffsets timestamp for each partition.
+
+        A partition is left out of the result if its leader returns no offset.
+        """
         found: dict[TopicPartition, Offset] = {}
 
         def attempt() -> list[str]:
@@ -106,8 +109,8 @@ class PartialReader:
         """Calls `attempt` until it has read everything or the time is up. Returns the names of the items still missing.
 
         `attempt` returns the names of the items that it could not read. The retries stop after ELECTION_S, which is
-        enough for a leader election. A reader waits that long only once: afterwards, this method makes a single
-        attempt.
+        enough for a leader election. Once one call has run out of time, all later calls on this `PartialReader` make
+        only a single attempt.
         """
         until_s = time.monotonic() + ELECTION_S
         while (missing := attempt()) and not self._has_waited:

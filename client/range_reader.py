@@ -39,7 +39,7 @@ class RangePart(NamedTuple):
     fetched: Fetched
     missing: Missing | None = None
     log_start: int = 0
-    """The partition's log start offset. It is set only if the records in `offsets` were deleted."""
+    """The partition's log start offset, if this part's whole offset range lies below the log start. Otherwise 0."""
 
     @property
     def partition(self) -> TopicPartition:

@@ -63,7 +63,7 @@ class FetchConfig(NamedTuple):
     creates_topics: bool = False
     """Whether the cluster may auto-create a missing topic."""
     idle_wait_ms: int = 0
-    """The longest time for which a fetch may ask the broker to wait, while there are no new records.
+    """The upper limit for a fetch request's maximum wait. The wait grows towards this limit while no records arrive.
 
     Fetches start with a wait of `max_wait_ms`. Each empty response doubles the wait, up to this limit. A long wait adds
     no latency, because a broker responds as soon as a record arrives.
@@ -88,8 +88,9 @@ class _BrokerConnection:
         self.wait_ms = 0
         """The maximum wait of the last fetch request. It is reset to 0 when a response has records."""
         self.withholding_since_s: float | None = None
-        """The time since which the broker has returned only empty responses, although it has unread records. None
-        otherwise.
+        """The time at which the broker began to withhold records, or None if it is not withholding any.
+
+        Withholding means that fetch responses are empty, although the broker has records beyond the read position.
         """
 
 
@@ -120,7 +121,7 @@ class Reader:
         self._followed: dict[TopicPartition, float] = {}
         """The partitions that are fetched from a nearby follower (KIP-392).
 
-        Each maps to the time to ask the leader again.
+        Each value is the time at which the reader goes back to the partition's leader.
         """
         self._epochs = LeaderEpochs()
         self._connections: dict[int, _BrokerConnection] = {}

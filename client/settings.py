@@ -29,12 +29,15 @@ class Settings(NamedTuple):
     setup_timeout_s: float = 10.0
     """The longest timeout of one connection attempt."""
     first_setup_timeout_s: float = math.inf
-    """The timeout for each step of the first connection attempt to an address.
+    """The initial timeout for each step of connecting to an address, such as the TLS handshake.
 
-    As in Java, it doubles after each failure.
+    As in Java, the timeout doubles after each failed attempt. It never exceeds `setup_timeout_s`.
     """
     keeps_trying: bool = False
-    """Whether the caller has its own retry loop. If so, the first connection attempt may use a short timeout."""
+    """Whether the caller retries failed calls in its own loop.
+
+    If so, the client gives up early on its first attempt to connect to an address, because more attempts will follow.
+    """
     backoff_s: float = 0.1
     backoff_max_s: float = 1.0
     security: Outgoing = OPEN

@@ -1,8 +1,8 @@
 """Describes share groups (KIP-932), and reads, sets and deletes their start offsets.
 
-A share group has finished all records before its start offset in a partition. It may have finished some later records
-too, so its lag can be less than the end offset minus the start offset. That is why the lag is requested from the
-coordinator instead of being computed here.
+A share group has a start offset in each partition. The group is done with all records below that offset, and may be
+done with some later records too. So the lag can be less than the log end offset minus the start offset. That is why
+this module asks the group coordinator for the lag instead of computing it.
 """
 
 from __future__ import annotations

@@ -31,9 +31,9 @@ def ask_time_lags(client: Client, broker: int, group: str | None = None) -> list
 
 
 def ask_backlogs(client: Client, broker: int) -> list[Backlog]:
-    """Returns the groups that a broker coordinates and whose unread records may have waited too long.
+    """Asks a broker which of its groups have records that may have been unread for too long.
 
-    The request is not retried.
+    The answer covers only the groups that this broker coordinates. The request is not retried.
     """
     return ask_backlog_report(client, broker).value
 

@@ -432,8 +432,9 @@ def delete_topic_with_id(client: Client, topic_id: Uuid) -> None:
 def create_replicated_topic(client: Client, topic: NewTopic) -> int | None:
     """Creates a topic, lowering its replication factor to the number of brokers if necessary.
 
-    Returns the replication factor used, or None if the topic already exists. The number of brokers includes those that
-    are down. Otherwise a topic created during an outage would end up with too few replicas.
+    Brokers that are down count too, so that a topic created during an outage still gets enough replicas.
+
+    Returns the replication factor used, or None if the topic already exists.
     """
     from client.cluster import describe_brokers  # Its messages are slow to import, and most commands need none.
 

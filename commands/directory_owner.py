@@ -23,15 +23,19 @@ from storage.remote.errors import StoreAccessError
 T = TypeVar("T")
 
 _PROGRAM: Final = (os.__file__, msgspec.__file__, __file__)
-"""One sample path each from the standard library, the dependencies and Barnabas.
+"""The files that are used to test whether a user can read this program's code. There is one file each from the standard
+library, the dependencies and Barnabas.
 
-A process that runs as root may switch to the user who owns a node's directories. Python imports more modules after that
-switch. So the process first checks that this user can read these paths.
+A root process may switch to the user who owns a node's directories. Python imports more modules after that switch, so
+this user must be able to read the code.
 """
 
 
 class UnsafeLinkError(Exception):
-    """Raised when root cannot switch to the owner of a directory, and the directory contains a symbolic link."""
+    """Raised when a command would have to run as root in a directory that contains a symbolic link.
+
+    The directory's owner could have placed the link to make root overwrite another file.
+    """
 
 
 @contextmanager
@@ -41,9 +45,8 @@ def act_as_owner(directories: Sequence[str]) -> Iterator[None]:
     For a directory that does not exist yet, the owner of its parent is used.
 
     The owner may be unable to access the directories or Barnabas's own code, for example because they are in root's
-    home. The process must then stay root, but root must not follow a link that the owner has placed. So this function
-    first searches the directories for symbolic links. It raises UnsafeLinkError if it finds one, and otherwise runs the
-    block as root.
+    home. In that case, the block runs as root instead. Root must not follow a symbolic link that the owner has placed.
+    So before running the block as root, this function raises UnsafeLinkError if the directories contain a link.
     """
     existing = [_find_existing(each) for each in directories] if os.geteuid() == 0 else []
     owner = next((each for each in map(os.stat, existing) if each.st_uid != 0), None)

@@ -83,7 +83,8 @@ class PeerErrorLog:
     def resolve(self, key: Hashable, outcome: str) -> None:
         """Records that an error is over. If the error was logged, its end is logged too.
 
-        `outcome` completes a sentence that begins with the error's subject, such as "is reached again".
+        The log line has the error's subject, followed by `outcome`. For example, the subject may be "controller 2", and
+        `outcome` may be "is reached again".
         """
         error = self._errors.pop(key, None)
         if error is not None and error.is_logged:

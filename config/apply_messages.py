@@ -44,9 +44,9 @@ class FileContent(msgspec.Struct, frozen=True):
 
 
 class PeerRequest(msgspec.Struct, frozen=True):
-    """A request that the process which applies the cluster file wants to send to another broker.
+    """Asks the node to send `request` to another broker, on behalf of the helper process that applies the cluster file.
 
-    The process passes the request to its node. The node sends it, and returns the response or an error message.
+    The node gives the helper process the broker's response, or an error message.
     """
 
     broker: int

@@ -175,10 +175,11 @@ class ConfigLayers:
                 self._topic_defaults[name] = KEEPING_VALUES[name]
 
     def replaced_topic_key(self, ignored: StoredKey) -> str | None:
-        """Returns the name of the topic setting that gets a safe default in place of an unusable broker setting.
+        """Returns the name of the topic setting whose default changes because the node ignores a stored broker setting.
 
-        For example, `ignored` is `log.retention.ms`, whose stored value the node cannot use. To be safe, the node makes
-        "keep forever" the default of the topic setting `retention.ms`. So the result is `retention.ms`.
+        For example, the stored value of `log.retention.ms` is unusable, so the node ignores it. To avoid deleting
+        records by mistake, the node makes "keep forever" the default of the topic setting `retention.ms`. The result is
+        then `retention.ms`.
 
         Returns None if `ignored` does not control the deletion of records, or if another dynamic setting takes
         precedence over `ignored`.
@@ -244,8 +245,8 @@ class ConfigLayers:
     def after(self, settings: Mapping[str, str], stored: Mapping[str, str], *, is_cluster_default: bool) -> NodeConfig:
         """Returns the configuration that this node would have if `settings` replaced the `stored` dynamic settings.
 
-        `stored` may have an unusable value that the node is ignoring. That value must not block changes to other
-        settings. So this method ignores the value too, as long as `settings` leaves it unchanged.
+        The node may be ignoring an unusable value in `stored`. If `settings` repeats that value, the value is left out
+        of the result. An old mistake thus does not block changes to other settings.
         """
         settings = {
             name: text

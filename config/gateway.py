@@ -115,9 +115,10 @@ def protocols_of(binding: ServiceBinding) -> Sequence[str]:
 
 
 def listener_for(config: NodeConfig, endpoints: Iterable[Endpoint], protocols: Sequence[str]) -> Endpoint | None:
-    """Returns the broker listener through which an HTTP service, such as the console, connects to the cluster.
+    """Chooses the broker listener through which an HTTP service, such as the console, connects to the cluster.
 
-    The result has a host that is reachable from the node's own machine.
+    `protocols` lists the usable security protocols, the preferred one first. Returns None if no listener has one of
+    them. The host in the returned endpoint is set to an address that works from the node's own machine.
     """
     fitting = [
         each

@@ -140,10 +140,11 @@ _PLUGIN_PREFIXES: Final = {
 def find_table_name(name: str, settings: Mapping[str, str | None]) -> str | None:
     """Returns the name under which a setting is defined in the key tables, or None if it is unknown.
 
-    That name can differ from `name` in two ways:
+    The result can differ from `name` in two ways:
 
-    - It has no prefix `listener.name.NAME.`.
-    - A plug-in's key has the plug-in's default prefix, such as `rsm.config.`, even if `settings` choose another prefix.
+    - A prefix `listener.name.NAME.` is removed.
+    - A custom prefix of a plug-in is replaced by the default prefix. For example, `settings` may set the remote storage
+      manager's prefix to `my.`. Then `my.KEY` becomes `rsm.config.KEY`.
     """
     names = [name]
     for prefix_key, usual in _PLUGIN_PREFIXES.items():

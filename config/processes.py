@@ -11,7 +11,8 @@
 
 Without a server.properties, internal topics get Apache Kafka's default replication factor if there are enough nodes.
 
-A derived value counts as a built-in default, unless the user has set the same key.
+The node reports a source for each setting. If the user has set a key, the value derived from it keeps the user's
+source, such as server.properties. Any other derived value is reported as a built-in default.
 
 The functions are pure: they take a NodeConfig, and return settings. Apache Kafka has no counterpart.
 """
@@ -87,8 +88,8 @@ def check_processes(config: NodeConfig, count: int) -> None:
 def _with_controller_port(config: NodeConfig) -> list[Endpoint]:
     """Returns the listeners to suggest to a user whose controller listener has no fixed port.
 
-    The broker listeners are unchanged. Each controller listener gets a port that is not a broker port or metrics port
-    of any node of `serve --processes`. If no such port is found, the listener gets port 0.
+    The broker listeners are unchanged. Each controller listener gets a free port, or port 0 if none is found. A port is
+    free if no node of `serve --processes` would use it for a broker listener or for metrics.
     """
     taken = {config.metrics_port % PORTS_APART, *(endpoint.port % PORTS_APART for endpoint in config.broker_listeners)}
     endpoints = list(config.broker_listeners)

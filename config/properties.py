@@ -57,10 +57,13 @@ class UsesZooKeeperError(ConfigError):
     def __init__(
         self, given: Mapping[str, str], warnings: list[str], load: Callable[[Mapping[str, str]], LoadedConfig]
     ) -> None:
-        """Creates the error that interrupts loading because the node's settings refer to ZooKeeper.
+        """Creates the error that interrupts the loading of a configuration with ZooKeeper settings.
 
-        The caller can finish the loading. It takes the user's settings (`given`), adds the settings that it learns from
-        ZooKeeper, and passes the result to `load`. `load` returns the configuration, or raises ConfigError.
+        The code that catches this error can finish the loading in three steps:
+
+        1. Fetch the missing settings from ZooKeeper.
+        2. Add them to the user's settings, which are in `given`.
+        3. Pass the combined settings to `load`, which returns the configuration or raises ConfigError.
         """
         super().__init__(ONLY_FOR_SERVE)
         self.given = given
@@ -253,9 +256,12 @@ class _Settings:
                 self._set(key, value, self.sources.get(key, BUILT_IN))
 
     def check_file(self) -> None:
-        """Resolves the directory paths in server.properties, and records likely mistakes in that file.
+        """Looks for likely mistakes in the values of server.properties, and adds warnings to `suspect_values`.
 
-        A value is skipped if the environment or the command line overrides it.
+        A directory path with non-ASCII characters can be read in several ways. For such a path, this method also
+        chooses the directory to use (`choose_folders`).
+
+        Values that the environment or the command line overrides are not examined.
         """
         for key, entry in {entry.key: entry for entry in self._of_file or ()}.items():
             if self.texts.get(key) != entry.value or key not in BROKER_KEYS:
@@ -270,8 +276,8 @@ class _Settings:
     def add_derived(self, derived: Iterable[str]) -> None:
         """Adds the `KEY=VALUE` settings that are computed for one node of `serve --processes`, such as its ports.
 
-        A key that the user has set gets the computed value, but keeps its source (such as the file) in `sources`. A key
-        that the user has not set counts as a built-in default.
+        A computed value overrides the user's value, but `sources` still shows where the user set the key. For a key
+        that the user did not set, `sources` shows BUILT_IN.
         """
         for each in derived:
             key, _, value = each.partition("=")

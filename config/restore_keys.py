@@ -13,11 +13,13 @@ READ_ONLY: Final = "barnabas.read.only"
 RESTORE_EPOCH: Final = "barnabas.restore.leader.epoch"
 RESTORE_KEYS: Final = frozenset({GENERATION, READ_ONLY, RESTORE_EPOCH})
 TAKE_OVER: Final = "barnabas.backup.take.over"
-"""The key with which an operator lets the original cluster write to its backup again.
+"""The key of a setting that lets a cluster take over a backup from another cluster.
 
-A cluster that is restored from a backup can take over that backup, and the original cluster then stops writing to it.
-Setting this key on the original cluster takes the backup back. Unlike RESTORE_KEYS, this key can be changed by a
-request.
+For example, a cluster is restored from a backup by mistake, and starts writing to that backup. The original cluster
+then stops writing there. To let the original cluster write again, the operator sets this key on it. The value is the
+restored cluster's generation (restore id).
+
+Unlike RESTORE_KEYS, this key can be changed by a request.
 """
 
 METADATA_OFFSET_GAP: Final = 1_000_000_000

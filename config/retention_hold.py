@@ -43,8 +43,8 @@ def choose_first_retention(
 
     1. If the user has chosen a retention (`chosen_ms`), the result sets it.
     2. If `settings` already has a retention, the result is empty.
-    3. If `are_settings_known`, the result is empty too. The flag means that the settings of the cluster that wrote the
-       data are known, for example from its backup.
+    3. If `are_settings_known` is true, the result is empty too. The flag means that the caller knows the original
+       cluster's settings, for example from a backup.
     4. Otherwise the result turns retention off, so that no records are deleted by accident.
     """
     if chosen_ms is not None:

@@ -1,7 +1,9 @@
 """Lists the broker settings that govern retention and durability, and picks the safest of several values for each.
+This module does no I/O.
 
 These settings should not differ between nodes. For example, a partition's leader applies its own node's retention to
-all replicas. As leadership moves between nodes, the shortest retention of any of them eventually takes effect. Pure.
+all replicas. Leadership moves between nodes, so the node with the shortest retention eventually decides which records
+are deleted.
 """
 
 from __future__ import annotations

@@ -63,7 +63,8 @@ def single_node_settings(given: Mapping[str, str]) -> dict[str, str]:
     """Returns the default settings for a node without a server.properties.
 
     `given` has the settings from the environment and the command line. They may show that the node is part of a larger
-    cluster, for example by naming voters. The result then has at most the default data directory.
+    cluster, for example by naming voters. In that case, the only default is `log.dirs`. That default is left out if
+    `given` has `log.dir`.
     """
     settings = {"log.dirs": DATA_DIRECTORY} if "log.dir" not in given else {}
     if _QUORUM_KEYS & given.keys() or not set(_list_of(given, "process.roles", "broker,controller")) >= _BOTH_ROLES:
@@ -133,8 +134,8 @@ def is_own_host(host: str) -> bool:
     """Whether a host name or IP address belongs to this machine.
 
     Host names are not looked up in DNS, because the answer could mislead. Suppose that three controllers share one DNS
-    name, which resolves only to those that are up. The first controller to start would find only its own address there,
-    and would take the name for its own.
+    name, which resolves only to those that are up. The first controller to start would find only its own address there.
+    It would wrongly conclude that the name refers to its machine alone.
     """
     if host.lower() in (*_LOCAL_HOSTS, socket.gethostname().lower()):
         return True

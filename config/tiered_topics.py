@@ -116,8 +116,9 @@ def is_tiered_and_compacted(values: Mapping[str, ConfigValue]) -> bool:
 def copy_lag(values: Mapping[str, ConfigValue], unit: str) -> int:
     """Returns a topic's effective remote.copy.lag.ms or remote.copy.lag.bytes. `unit` is `ms` or `bytes`.
 
-    The result is the configured lag, capped at the topic's local retention. If the configured lag is negative, the
-    result is the local retention itself. A negative result means "no limit".
+    The lag is capped at the topic's local retention, and a negative setting means "as much as the local retention". The
+    result is negative only if the setting is negative and the local retention is unlimited. The lag is then unlimited
+    too.
     """
     lag, limit = as_int(values[f"remote.copy.lag.{unit}"]), local_retention(values, unit)
     # A segment expires only after its copy, so a longer lag would extend the retention.

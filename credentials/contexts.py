@@ -84,11 +84,11 @@ def client_context(properties: Properties, stores: Stores) -> ClientContext:
 def https_context(
     own: Properties, system: Properties, more_trusted: list[str] | None, read: ReadFile
 ) -> ssl.SSLContext:
-    """Returns a TLS context for HTTPS requests, from the `ssl.*` properties in `own`.
+    """Returns a TLS context for HTTPS requests, from the `ssl.*` properties in `own`. Raises CredentialsError.
 
-    If `own` sets no key store or no trust store, the `javax.net.ssl.*` properties in `system` supply the missing store.
-    Without any trust store, the system's CAs are trusted. The certificates in `more_trusted` are always trusted too.
-    Raises CredentialsError.
+    `system` has Java-style system properties. If `own` lacks a key store or a trust store, the missing store comes from
+    the `javax.net.ssl.*` properties in `system`. If there is still no trust store, the operating system's CAs are
+    trusted. The certificates in `more_trusted` are trusted in every case.
     """
     properties = dict(own)
     for store in (KEYSTORE, TRUSTSTORE):

@@ -28,9 +28,9 @@ def find_expiries(stores: Stores) -> tuple[Expiry, ...]:
     A trust store often holds expired CAs that nobody uses, or both the old and the renewed certificate of a CA. Such
     certificates must not cause a warning. So only these CA certificates count as required:
 
-    - The certificates that link the key store's certificate to a trusted CA, including that CA's certificate. If the
-      trust store has several certificates of that CA, only the one that expires last counts.
-    - The last certificate to expire in the whole trust store, because after that the store trusts nobody.
+    - The CA certificates in the chain of the key store's certificate, up to and including the first trusted CA. If the
+      trust store has several certificates for that CA, only the certificate that expires last counts.
+    - The certificate that expires last in the whole trust store. After its expiry, the store trusts nobody.
     """
     return _find_expiries(tuple(stores.key.certificates if stores.key else ()), tuple(stores.trusted or ()))
 

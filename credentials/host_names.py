@@ -30,10 +30,11 @@ class ClientContext(ssl.SSLContext):
     checks_hosts = True
     key: KeyEntry | None = None
     alternatives: Sequence[ClientContext] = ()
-    """The TLS contexts for the key store's other keys, one for each key.
+    """The TLS contexts to use in place of this one, if the key store has several private keys.
 
-    During the handshake, the server names the CAs that it accepts. If another key's certificate fits better, the
-    connection switches to that key's context.
+    This context uses `key`, and each alternative uses one of the other keys. During the handshake, the server names the
+    CAs that it accepts. If an alternative's certificate fits those CAs better, the connection switches to that
+    alternative.
     """
 
     def wrap_bio(self, incoming: ssl.MemoryBIO, outgoing: ssl.MemoryBIO, *more: Any, **options: Any) -> ssl.SSLObject:

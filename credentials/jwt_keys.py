@@ -6,7 +6,7 @@ from typing import Any
 
 
 def wrap_key(key: Any, algorithm: str) -> Any:
-    """Returns a key of the library `cryptography` as the argument for `jwt.encode` or `jwt.decode`.
+    """Converts a key from the `cryptography` library to the form that `jwt.encode` and `jwt.decode` accept.
 
     PyJWT 3 accepts only a `jwt.Key`, a class that versions before 2.16 lack. We allow those older versions too, because
     Barnabas is often installed beside an application's own libraries.

@@ -1,9 +1,14 @@
 """Looks up the `sasl.*` properties and the login module of a listener or a client, by mechanism.
 
-A listener's property with the mechanism as a prefix (`plain.sasl.jaas.config`) overrides the same property without that
-prefix. If no property has a login module, the JAAS file of `java.security.auth.login.config` is used. From that file, a
-listener uses the context `NAME.KafkaServer` or `KafkaServer`, and a client uses `KafkaClient`. Counterparts:
-JaasContext, ConfigurationUtils.
+A property's name may begin with a mechanism, as in `plain.sasl.jaas.config`. Such a property normally overrides the
+property without the prefix.
+
+The login module comes from `sasl.jaas.config`. For this one property, a listener reads only the name with the prefix,
+and a client reads only the name without the prefix. If the property is not set, the login module comes from the JAAS
+file that `java.security.auth.login.config` names. In that file, a listener uses the section `NAME.KafkaServer` or
+`KafkaServer`, and a client uses `KafkaClient`.
+
+Counterparts: JaasContext, ConfigurationUtils.
 """
 
 from __future__ import annotations

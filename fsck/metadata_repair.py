@@ -64,8 +64,8 @@ _LOG: Final = TopicPartition(DIRECTORY_NAME.rpartition("-")[0], 0)
 _PRODUCER_IDS_SKIPPED: Final = 1_000_000
 """How many producer ids to skip when a damaged metadata log is rebuilt.
 
-The log's lost records may have allocated producer ids that are now in use. They cannot have allocated this many, so
-skipping this many ensures that no id is assigned twice.
+The log's lost records may have allocated producer ids that are now in use. The rebuilt log skips more ids than those
+records could have allocated, so no id is assigned twice.
 """
 _KEEP_ALL: Final = {"retention.ms": "-1", "retention.bytes": "-1"}
 _SETTINGS: Final[Mapping[str, Mapping[str, str]]] = {
@@ -83,8 +83,9 @@ _REPLACE: Final = (
 
 
 def known_cluster(metadata: SalvagedMetadata, node_id: int | None) -> ClusterInfo:
-    """Extracts from a salvaged metadata log what the repair of the partitions' logs needs, such as topic ids and
-    replica locations.
+    """Returns facts about the cluster from a salvaged metadata log, such as topic ids and replica locations.
+
+    These facts are needed to repair the partitions' logs.
     """
     image = metadata.image
     others, places = {}, {}
@@ -248,11 +249,12 @@ class _Planner:
     def _needless(self) -> list[str] | None:
         """Returns the files whose deletion repairs the metadata log, or None if deleting files would lose metadata.
 
-        The result always includes the damaged snapshots.
+        The files are:
 
-        A damaged segment can be deleted only if a valid snapshot covers all its records. Deleting that segment alone
-        would leave a gap in the log. So the result also includes all earlier segments, and the snapshots that end
-        before the first remaining segment.
+        - The damaged snapshots.
+        - The damaged segments. A valid snapshot must cover all their records.
+        - All segments before a damaged segment, so that the remaining log has no gap.
+        - The snapshots that are too old for the remaining log: a gap would separate them from its first segment.
         """
         metadata = self._metadata
         if metadata.is_beginning_lost or metadata.left_out or metadata.lacks_committed_end:
@@ -386,9 +388,9 @@ class _Planner:
     def _may_have_lost_settings(self) -> bool:
         """Whether the damage to the metadata log may have destroyed any topic's retention settings.
 
-        This is assumed in two cases:
+        Nobody can tell what the lost records held. So the result is True whenever a topic could be affected:
 
-        - The readable metadata has at least one topic. The lost records may have held that topic's settings.
+        - The readable metadata has a topic. A lost record may have changed that topic's settings.
         - The cluster uses tiered storage. A tiered topic may have vanished from the metadata together with its
           settings.
         """
@@ -400,9 +402,9 @@ class _Planner:
     def _tiered_topics(self) -> set[str]:
         """Returns the topics that use tiered storage.
 
-        The topics' settings may be lost, so this method looks in each log's files for signs that older records are in
-        tiered storage. For example, the first local segment begins at offset 500. The log then counts as tiered if its
-        log start offset is below 500, and its leader epoch checkpoint has an entry below 500 too.
+        The topics' settings may be lost, so the answer comes from each log's files. A log counts as tiered if it begins
+        before its first local segment. Both the log start offset and the first entry of the leader epoch checkpoint
+        must be below that segment's base offset.
         """
         topics = set()
         has_tiering = self._has_tiering()

@@ -68,10 +68,9 @@ class LaunchSpec(msgspec.Struct):
     base_path: str
     key: str
     advertised: list[tuple[str, int]] = []
-    """The advertised address of the Kafka listener through which the gateway reaches its own node.
+    """The advertised address of the Kafka listener that the gateway uses on its own node.
 
-    The gateway's Kafka clients get this address from Metadata responses, but do not connect to it. They connect to the
-    first address in `client["bootstrap.servers"]` instead.
+    The gateway redirects its own connections for this address to the first address in `client["bootstrap.servers"]`.
     """
     client_addresses: list[tuple[str, int]] = []
     """The advertised addresses that the console may suggest to its users, the preferred one first.

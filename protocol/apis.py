@@ -123,8 +123,8 @@ Kafka do not.
 SERIES_CLIENT_ID: Final = "barnabas-series"
 """The client id that a client uses to read a broker's time series.
 
-Time series are read through Barnabas's private API. A broker lists that API in its ApiVersions response to this client
-id only if the broker records time series. So the client learns from that response whether it can ask for time series.
+Time series are read through Barnabas's private API. The client first sends an ApiVersions request with this client id.
+The response lists the private API only if the broker records time series.
 
 A separate client id is needed because of release 0.6. Its brokers list the private API for PRIVATE_CLIENT_ID, but do
 not know the time series call. They would report that call as an access denial.

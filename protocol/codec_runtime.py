@@ -145,9 +145,11 @@ def records_size(records: RecordBytes) -> int:
 def write_records(records: Buffer | list[Buffer], parts: list[Buffer], cuts: list[int]) -> None:
     """Appends record data to `parts`, the list of buffers that an encoder produces.
 
-    The parts are later joined into one buffer, which copies them. Two kinds of part must be left out of that join.
-    Large buffers are expensive to copy, and file ranges may block when they are read. This function adds the index of
-    each such part to `cuts`.
+    Later, the parts are copied into one buffer. This function adds a part's index to `cuts` if that part must not be
+    copied. There are two such cases:
+
+    - The part is a large buffer, which is expensive to copy.
+    - The part is a range of a file, and reading it may block.
     """
     for piece in (records,) if isinstance(records, bytes | bytearray | memoryview) else records:
         if len(piece) >= UNCOPIED_BYTES_MIN or not isinstance(piece, bytes | bytearray | memoryview):

@@ -75,7 +75,7 @@ def holds_records(cls: type[Message]) -> bool:
 
 
 def elements_max_of(cls: type[Message]) -> int:
-    """Returns the most array elements that a message may have.
+    """Returns the limit on the number of array elements in a message of this class.
 
     In a request, the limit applies to all arrays together. In any other message, it applies to each array separately.
     """
@@ -86,8 +86,8 @@ def elements_max_of(cls: type[Message]) -> int:
 class Source:
     """Builds the source code of one generated function.
 
-    It collects the function's lines and the globals that the function uses. `run` holds the fixed-size fields whose
-    code has not been emitted yet.
+    It collects the function's lines and the globals that the function uses. Consecutive fixed-size fields wait in the
+    list `self.run` until their code is emitted together.
     """
 
     def __init__(self, cls: type[Message], version: int, *, pauses: bool = False) -> None:

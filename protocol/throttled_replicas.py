@@ -8,10 +8,12 @@ When a Barnabas command throttles a reassignment, the command marks each topic b
 list of throttled leaders. `MARK` names no real broker. When the reassignment ends, the controller removes the lists of
 the marked topics, and the rates of the brokers in those lists.
 
-A user may have set a broker's rates before the reassignment, and those rates must stay. In that case, commands such as
-`rebalance` mark the topic with a `KEEPS_RATES` entry for that broker instead of `MARK`. Adding both entries would be
-unsafe: an older controller knows only `MARK`, and would remove the user's rates. Without `MARK`, an older controller
-removes nothing, and the command removes its own throttle.
+A user may have set a broker's rates before the reassignment, and those rates must stay. Commands such as `rebalance`
+then mark the topic with a `KEEPS_RATES` entry for that broker, and the controller keeps that broker's rates.
+
+A topic with a `KEEPS_RATES` entry does not get `MARK`. The reason is that controllers of older releases know only
+`MARK`, and would remove the user's rates. Such a controller ignores a topic without `MARK`, so the command has to
+remove the throttle itself.
 """
 
 from __future__ import annotations
@@ -50,10 +52,10 @@ class ThrottledReplicas(NamedTuple):
 
     @property
     def brokers(self) -> set[int]:
-        """The ids of the brokers whose throttle rates belong to this topic's reassignment.
+        """The ids of the brokers that were given throttle rates for this topic's reassignment.
 
-        These are the brokers in the topic's lists of throttled replicas, except for brokers whose rates a user has set.
-        The result is empty if the lists are wildcards.
+        These are the brokers in the topic's lists of throttled replicas. A broker is left out if a user has set its
+        rates (`KEEPS_RATES`). The result is empty if the lists are wildcards.
         """
         named = (pair.partition(":")[2] for pair in (self.leaders | self.followers) - {MARK})
         return {int(broker) for broker in named if broker.isdecimal() and KEEPS_RATES + broker not in self.leaders}

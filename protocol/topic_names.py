@@ -3,8 +3,9 @@
 Two topics may not have names that differ only in '.' versus '_', because the two characters look the same in metric
 names.
 
-If the file system ignores letter case, as on most Macs, two names may also not differ only in case. `orders` and
-`Orders` would share their folders there. Kafka has no such check. Counterpart: Topic.
+Some file systems ignore letter case, as on most Macs. There, the topics `orders` and `Orders` would share their
+folders. So on such a file system, names that differ only in case are rejected too. Kafka has no such check.
+Counterpart: Topic.
 """
 
 from __future__ import annotations

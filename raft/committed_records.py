@@ -1,13 +1,13 @@
 """Stops a node if following the Raft leader would require it to truncate committed records.
 
-A new Raft leader has every committed record, provided that every majority includes a voter with that record. An
-operator can break this condition by adding empty voters to the configuration, or by restoring old copies of several
-disks. The quorum may then elect a leader that lacks committed records, and the cluster has two versions of its
-metadata. Only the operator knows which is right. So a node stops if it has committed records that the leader lacks, and
-leaves its log unchanged. Apache Kafka truncates the log instead.
+Raft normally guarantees that a new leader has every committed record. The guarantee depends on a majority of the voters
+having each such record. An operator can break this condition by adding empty voters to the configuration, or by
+restoring old copies of several disks. The quorum may then elect a leader that lacks committed records, and the cluster
+has two versions of its metadata. Only the operator knows which is right. So a node stops if it has committed records
+that the leader lacks, and leaves its log unchanged. Apache Kafka truncates the log instead.
 
-There is one exception: records that change no metadata, such as NoOpRecords, may be truncated. The driver reads the
-records that the leader lacks, to check for this exception.
+There is one exception: records that change no metadata, such as NoOpRecords, may be truncated. To check for this
+exception, `driver.py` reads the records that would be truncated.
 
 Observers stop too, although they never lead the quorum. If an observer followed the leader, the data in its partitions
 would no longer match its metadata.

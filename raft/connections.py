@@ -159,8 +159,8 @@ class RequestManager:
     def bootstrap_server_at(self, now_ms: float) -> float:
         """Returns the time at which the next request may be sent to a bootstrap server.
 
-        No such request is sent while a request to any peer is in flight. In that case, the result is the earliest time
-        at which a request in flight times out. A response may end the wait sooner.
+        Bootstrap servers are asked only while this node has no request in flight to any peer. If requests are in
+        flight, the result is the earliest of their timeouts. A response may end the wait sooner.
         """
         servers = self._list_servers()
         if not servers:

@@ -5,8 +5,8 @@ machine (`quorum.py`). The state machine returns *effects*, such as writes and r
 
 The driver performs the effects strictly in order. So a message or a write never goes ahead before the state that it
 depends on is durable. While one effect waits for the disk, such as writing quorum-state or a fetched snapshot, all
-later effects wait too. The state machine can still process events during that wait. Log syncs are the exception, and
-delay no effect: appends go to the page cache immediately, and `syncing.py` makes them durable.
+later effects wait too. The state machine can still process events during that wait. No effect waits for an ordinary log
+sync, though. Appends go to the page cache immediately, and `syncing.py` makes them durable in the background.
 
 An exception in a step or an effect is fatal, for two reasons. The state machine may no longer match the log, and a
 failed fsync must not be retried. The driver then stops, and `on_fault` must stop the process. Counterparts in Kafka:
@@ -482,8 +482,10 @@ class RaftDriver:
         self._step(ResignRequested(epoch))
 
     def use_addresses(self, addresses: Mapping[int, Address]) -> None:
-        """Sets addresses of quorum members that are tried before the addresses in the voter set. The new addresses also
-        replace the bootstrap servers.
+        """Sets the preferred addresses of quorum members, by node id.
+
+        The driver tries a member's preferred address before the address in the voter set. The preferred addresses also
+        replace the bootstrap servers, unless `addresses` is empty.
         """
         self._addresses.replace(addresses)
         if addresses:
@@ -603,11 +605,11 @@ class RaftDriver:
 
     @property
     def _is_paused(self) -> bool:
-        """Whether this member is paused, because too many of the state machine's actions (effects) wait for the disk.
+        """Whether this node is paused. A paused node stops its timers and rejects requests.
 
-        A paused member stops its timers and rejects requests.
-
-        A leader never pauses, since it needs its timer to resign.
+        While the disk hangs or is full, the driver must queue the actions that the Raft state machine requests. The
+        node pauses when this queue reaches `QUEUED_EFFECTS_MAX`. A leader never pauses, since it needs its timer to
+        resign.
         """
         return len(self._effects) >= QUEUED_EFFECTS_MAX and not self.is_leader
 
@@ -798,10 +800,10 @@ class RaftDriver:
         """Stores the committed offset on disk. After a restart, this node refuses to truncate the log below that
         offset.
 
-        In a quorum of one, the stored offset does not count the NoOpRecords at the end of the log. Even an idle
-        controller keeps appending NoOpRecords. If an operator copies the running node's directory, the copy may miss
-        the newest of them. A stored offset beyond the end of the copied log would make a node report lost records,
-        although no metadata is missing.
+        An idle controller keeps appending NoOpRecords, which hold no metadata. An operator's copy of a running node's
+        directory may miss the newest NoOpRecords. If the stored offset covered those records, a node that starts from
+        the copy would report lost records. To avoid this false alarm, in a quorum of one the stored offset excludes the
+        NoOpRecords at the end of the log.
         """
         quorum = self._started
         if not quorum.installing:

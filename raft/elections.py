@@ -44,7 +44,7 @@ logger = logging.getLogger(__name__)
 def request_votes(quorum: Quorum, nominee: Nominee) -> float:
     """Sends a Vote request to each voter that has not responded yet, as long as the election can still be won.
 
-    Returns when to retry.
+    Returns the time of the next retry.
     """
     if nominee.election.is_rejected:
         return INFINITY

@@ -259,8 +259,8 @@ class SyncLog(msgspec.Struct, frozen=True):
 class ReleaseIdleEnd(msgspec.Struct, frozen=True):
     """Effect: check whether this node may truncate its log to `offset`, although that drops committed records.
 
-    The leader lacks this node's records from `offset` on. But according to the committed offset that this node stored
-    before its last restart, some of those records are committed.
+    This node has records from `offset` on that the leader lacks. Some of these records are committed: they lie below
+    the committed offset that this node stored before its last restart.
 
     The driver reads the records. If they change no metadata, as with NoOpRecords, it allows the truncation with an
     `IdleEndReleased` event. Otherwise this node stops.

@@ -220,11 +220,11 @@ class ListenerContext:
             self._listener.on_leader_change(leader.leader_id, leader.epoch)
 
     async def _load_snapshot(self) -> bool:
-        """Gives the listener the latest snapshot if the listener is new, or if its next record has been deleted.
+        """Moves the listener to an offset from which it can read the log. Returns False if no move is needed.
 
-        The listener then continues after the snapshot. If there is no snapshot, the listener starts at offset 0.
-
-        Returns False if the listener can already read its next record from the log, and True otherwise.
+        A move is needed if the listener is new, or if its next record has been deleted from the log. The listener then
+        gets the latest snapshot, and continues after that snapshot. If there is no snapshot, the listener starts at
+        offset 0.
         """
         if self.next_offset >= max(0, self._source.log_start_offset):
             return False

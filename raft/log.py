@@ -1,9 +1,9 @@
-"""Raft's view of the log: the outline that the state machine keeps, and the protocols that the driver uses.
+"""Raft's view of the log: a summary for the state machine, and the interfaces of the log on disk.
 
-The state machine never touches the log. It keeps a `LogOutline` (offsets, epochs, snapshot ids), and updates the
-outline whenever it emits an effect. So it always knows what the log will look like after the pending effects. After
-appends, the driver asserts that the outline matches the real log. Counterparts in Kafka: RaftLog, LeaderEpochFileCache,
-ValidOffsetAndEpoch.
+The state machine does no I/O. It emits commands, called effects, and the Raft driver performs them on the log. The
+state machine keeps only a `LogOutline` (offsets, epochs, snapshot ids), and updates this outline with each effect. So
+the outline describes the log as it will be after the pending effects. After appends, the driver asserts that the
+outline matches the real log. Counterparts in Kafka: RaftLog, LeaderEpochFileCache, ValidOffsetAndEpoch.
 
     Invariants: start_offset <= end_offset; epochs and their start offsets ascend; if start_offset > 0, a snapshot
     covers it.
@@ -258,8 +258,8 @@ class NoSpaceError(Exception):
 class ReplicatedLog(Protocol):
     """The metadata log on disk, as the Raft driver uses it.
 
-    Only the driver calls these methods. Other threads may use only three kinds of results: functions to run later, log
-    ranges and snapshot files.
+    Only the driver calls these methods. Some methods return a function, a log range, or a snapshot reader or writer.
+    Only these objects may be used in other threads.
 
     A write that fails raises StorageError, and the log must not be used after that. An append may also raise
     NoSpaceError, and can then be retried.
@@ -323,9 +323,10 @@ class ReplicatedLog(Protocol):
     def advance_high_watermark(self, offset: int) -> None: ...
 
     def store_committed_offset(self, offset: int) -> None:
-        """Writes the committed offset to disk, without syncing it.
+        """Stores the committed offset in a file, but does not sync that file.
 
-        After a restart, the stored value shows that the records below `offset` are committed and synced.
+        The log's records below `offset` must be committed and already synced, because the node relies on that after a
+        restart.
         """
         ...
 
@@ -338,12 +339,12 @@ class ReplicatedLog(Protocol):
         ...
 
     def release_idle_end(self, offset: int) -> bool:
-        """Returns whether the records from `offset` on may be truncated although some are committed. If so, it also
-        prepares the truncation.
+        """Tries to prepare the log for a truncation to `offset` that drops committed records. Returns whether the
+        truncation may go ahead.
 
-        This is needed when a new leader lacks these records. They may be truncated only if they are all readable and
-        change no metadata, like NoOpRecords. To prepare, this method stores `offset` as the committed offset, and
-        deletes the snapshots that end after `offset`. This method blocks on the disk.
+        Such a truncation is needed when a new leader lacks the records from `offset` on. It is allowed only if all
+        these records are readable and change no metadata, like NoOpRecords. In that case, this method lowers the stored
+        committed offset to `offset`, and deletes the snapshots that end after `offset`. This method blocks on the disk.
         """
         ...
 

@@ -383,8 +383,8 @@ def _voter_of(request: UpdateRaftVoterRequest) -> VoterNode:
 def maybe_update_voter(quorum: Quorum, follower: Follower) -> float | None:
     """Sends UpdateRaftVoter to the leader if this voter's endpoints or supported versions have changed.
 
-    Returns the time at which to call this function again, or None if no request was sent. After None, the caller sends
-    a fetch instead.
+    If the request was sent, returns the time at which to call this function again. Otherwise returns None, and the
+    caller is free to send a fetch request.
     """
     if quorum.now.ms < follower.update_voter_at_ms:
         return None

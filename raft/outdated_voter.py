@@ -5,13 +5,13 @@ change. The restored node takes itself for the only voter. It needs no votes and
 would never notice its mistake.
 
 To reveal the mistake, each voter adds two things to its requests: its committed voter set, and a log offset at which
-that set applies. The restored node compares this offset with the offset at which it became the only voter. The
-request's offset is higher, which shows that the quorum has grown since, and the node stops.
+that set applies. The restored node compares this offset with the offset at which it became the only voter. A higher
+offset in the request shows that the quorum has grown since then. In that case the restored node stops.
 
 A node that really is the only voter can get requests too, but they never stop it:
 
 - A former voter sends an offset from before its own removal. That offset is too low to stop the node.
-- A voter that is still being added is not yet in any committed voter set.
+- A node that is being added as a voter cannot report the larger voter set yet, because that set is not committed.
 
 Apache Kafka has no counterpart.
 """
@@ -39,8 +39,8 @@ class CommittedVoters(NamedTuple):
 class OutdatedVoterError(QuorumInvariantError):
     """This node believed that it was the only voter, but has learned that the cluster's real quorum has other voters.
 
-    The node must not be restarted automatically. It would serve clients from its outdated metadata until the next
-    request from another voter arrives.
+    The node must not be restarted automatically. After a restart, it would serve clients from its outdated metadata
+    until another voter's next request stopped it again.
     """
 
 
@@ -75,7 +75,10 @@ def has_grown(own: ReplicaKey, voters: VoterSet, since_offset: int, theirs: Comm
 
     This node (`own`) believes that it has been the only voter since the log offset `since_offset`. `theirs` is the
     committed voter set that the peer has sent. The quorum has grown if `theirs` is from a later offset, and lists this
-    node together with other voters. But `theirs` is ignored if it lists a voter that was declared lost.
+    node together with other voters.
+
+    The result is always False if `theirs` lists a former voter from `voters.removed`. This node may have removed such
+    voters because they seemed lost, while they continued as a quorum of their own.
     """
     if any(key in voters.removed for key in theirs.keys):
         return False  # Voters that were declared lost may have continued by themselves.

@@ -11,8 +11,8 @@ trigger these moves.
     Leader       appends, serves fetches, commits          Resigned     led this epoch, and never will again
 
 A voter can be in all six states. An observer (not in the voter set) is only ever Unattached or Follower, unless it was
-just removed (`may_start_election`). A quorum of one goes through the same states in its first step: Unattached or
-Resigned, Prospective, Candidate, Leader.
+just removed (`may_start_election`). Even a sole voter holds an election. Within one step, it goes from Unattached or
+Resigned through Prospective and Candidate to Leader.
 
 Invariants, asserted here: the epoch and the high watermark never decrease; each epoch has one vote per node and one
 leader; nothing below the high watermark is truncated. Every change of (epoch, leader, vote) emits a PersistElection

@@ -54,12 +54,11 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 FRESH_MS = 5_000
-"""How recent the previous fetch response must be for a follower to assume that newly fetched records were only just
-written.
+"""Fetched records count as just written only if the previous fetch response is at most this old.
 
-If the follower was caught up at the previous response, the leader has written the new records since then. Their
-timestamps are therefore close to the current time on the leader. The follower compares them with its own clock to
-detect clock skew.
+Suppose that a follower was caught up after the previous response. The leader must have written any new records since
+then. So their timestamps are close to the leader's current time. The follower compares these timestamps with its own
+clock to detect clock skew.
 """
 
 
@@ -327,16 +326,17 @@ def on_fetch_response(quorum: Quorum, event: ResponseArrived, response: FetchRes
 
 
 def _on_duplicate_id(quorum: Quorum, node: Node, epoch: int, error: ErrorCode) -> bool:
-    """Handles a fetch response that names this node's id as the leader, although this node is not the leader.
+    """Handles a fetch response in which the leader has this node's id. This node itself is not the leader.
 
-    There are two possible causes. Another process with the same node id may be the leader. Or this node was the leader
-    before it lost its disk, and no new leader has been elected yet. Kafka exits in both cases.
+    There are two possible causes, and Kafka exits for both:
 
-    If the responding process is itself the leader, the first cause is proven. This function then raises
-    DuplicateNodeIdError.
+    1. The leader is another process with the same node id.
+    2. This node was the leader before it lost its disk, and no new leader has been elected yet.
 
-    A response from a non-leader fits both causes. So this node tries to get a response from the leader, in case one
-    exists. It puts the reported `epoch` into its next fetches, so that the leader will accept them.
+    A response from the leader itself proves the first cause. This function then raises DuplicateNodeIdError.
+
+    A response from any other node proves nothing, so this node keeps fetching in order to reach the leader. A leader
+    rejects fetches with an older epoch. So the next fetches carry `epoch`, the leader epoch from the response.
     """
     config = quorum.config
     if error in (ErrorCode.NONE, ErrorCode.UNKNOWN_SERVER_ERROR):

@@ -4,9 +4,9 @@ Suppose that a voter loses its disk, and is formatted with `--standalone` again.
 and a new directory id, and elects itself. The other voters still send requests to its address. If they accepted it as
 their leader, they would truncate all metadata.
 
-The requests of the other voters still name the old directory id. The newly formatted controller rejects such requests,
-without adopting the sender's epoch or revealing its own. This check needs no stored state, and so works across
-restarts.
+The newly formatted controller can recognize the requests of these voters, because they still name its old directory id.
+It rejects such requests without adopting the sender's epoch or revealing its own. This check needs no stored state,
+and so works across restarts.
 """
 
 from __future__ import annotations
@@ -45,8 +45,8 @@ def add_known_voters(quorum: Quorum, request: Message) -> Message:
 
     A receiver may wrongly believe that it is the only voter. These fields let it detect the mistake:
 
-    - KNOWN_VOTERS is the sender's latest voter set, with directory ids. It shows whether the sender expects the
-      receiver to have another disk. Vote and BeginQuorumEpoch requests omit this field, because they already have the
+    - KNOWN_VOTERS is the sender's latest voter set, with directory ids. The receiver can compare its own directory id
+      with the one in this set. Vote and BeginQuorumEpoch requests omit this field, because they already have the
       receiver's directory id.
     - COMMITTED_VOTERS is the sender's last committed voter set. It shows whether the quorum has gained voters without
       the receiver's knowledge.

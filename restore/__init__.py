@@ -11,6 +11,7 @@ A controller that starts with a backup URL but without data may have lost its di
 in place of the old one. So if the URL holds a backup, or cannot be read, the controller waits to join a running cluster
 (broker/node/new_cluster.py).
 
-A formatted single-node cluster normally does not wait: it starts empty even if there is a backup. It waits only if the
-backup lists several brokers, or if the backup's encryption secret is wrong or missing.
+A single-node cluster is an exception. Once formatted, the node normally starts empty even if there is a backup, but it
+is not allowed to write to that backup. The node waits only if the backup lists several brokers, or if the backup's
+encryption secret is wrong or missing.
 """

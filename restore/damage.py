@@ -37,7 +37,8 @@ class Loss(msgspec.Struct, frozen=True, order=True):
     is_aborted: bool = False
     """Whether this entry describes a transaction that the restore has aborted, rather than missing records.
 
-    If True, all records in the offset range are restored. Only the records of that one transaction count as aborted.
+    If True, the offset range only says where the transaction lies in the log. The transaction's records are restored,
+    but count as aborted. Other producers' records in that range are not affected.
     """
 
 

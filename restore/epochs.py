@@ -1,8 +1,9 @@
 """Corrects leader epochs that were already damaged when their batches were uploaded to the backup.
 
-No checksum covers a batch's leader epoch. A wrong epoch usually stands out from the neighbouring batches. But the
-backup stores a log as separate ranges of batches. A range's first and last batches each have only one neighbour. A
-wrong epoch there goes unnoticed, and would make intact batches of the restored log look out of order.
+No checksum covers a batch's leader epoch. The restore usually detects a damaged epoch by comparing the batch with the
+batches before and after it. But the backup stores a log as separate offset ranges, and each range is checked on its
+own. So a damaged epoch can go unnoticed in the first or last batch of a range. In the restored log, the epochs of
+intact batches would then seem to be out of order.
 
 The backup also records the last epoch of each range, taken from the leader's checkpoint file. Suppose that one range
 ends with epoch 3, and the next range with epoch 5. Every batch of the second range must then have an epoch from 3 to 5.

@@ -6,8 +6,9 @@ beyond the end of the restored log, and it would commit that position. Removing 
 join again, and to continue from the restored offsets. Group epochs are also raised by a large step. An old member's
 delayed request then cannot match a new epoch.
 
-Committed offsets need lowering only if the backup point is incomplete. In such a point, the backups of some partitions
-are older than the rest. `__consumer_offsets` can then have commits for records that those older backups lack.
+Committed offsets need lowering only if the backup is incomplete at the restored point in time. A partition that had no
+leader at that time is restored to an earlier state. `__consumer_offsets` can then have commits for records that the
+restored partition lacks.
 """
 
 from __future__ import annotations

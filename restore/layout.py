@@ -40,10 +40,11 @@ class SegmentLayout(NamedTuple):
     """
     ranges: Sequence[Range]
     is_trimmed: bool = False
-    """Whether the downloaded data may begin with batches before `base_offset`, which must be dropped.
+    """Whether the restore must drop any downloaded batches that end before `base_offset`.
 
-    This happens in a tiered log. Its first local segment must begin exactly where the records in tiered storage end,
-    but a backed-up range of batches may begin earlier. That range becomes a segment of its own, with this flag set.
+    This is needed only for the first local segment of a tiered log. That segment must begin exactly where tiered
+    storage ends. For example, tiered storage ends at offset 100, but the backup has offsets 80-150 as one range of
+    batches. The range then gets a segment of its own, with base offset 100 and this flag set.
     """
 
 
@@ -59,8 +60,9 @@ class LogLayout(NamedTuple):
 
 
 class Read(NamedTuple, Generic[T]):
-    """One read request to the object store, with the backed-up ranges of batches that it covers. Each range comes with
-    a value that says where its bytes go.
+    """One read request to the object store. It covers one or more backed-up ranges of batches in the same object.
+
+    `ranges` pairs each range with a value from the caller, which identifies the destination of the range's bytes.
     """
 
     key: str

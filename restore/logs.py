@@ -77,11 +77,11 @@ def build_log(
     """Turns a partition's downloaded files into a complete, synced log. Raises DamagedLogError if log recovery rejects
     any downloaded batch.
 
-    `stale_ends` is used only for the internal topics that store the offsets of groups. In an incomplete backup point,
-    some partitions have older data than the rest, and `stale_ends` has their log end offsets. A group's offset may lie
-    beyond the end of such a partition. The restore then lowers the group's offset to that log end offset.
+    In an incomplete backup point, some partitions have older data than the rest. `stale_ends` has the log end offsets
+    of these stale partitions. A group's offset may lie beyond the end of a stale partition. If the log being built
+    stores such a group offset, the offset is lowered to the stale partition's end.
 
-    If lost offsets force the restore to abort a transaction, the transaction is added to `losses`.
+    Damage in the backup may force the restore to abort a transaction. That transaction is added to `losses`.
     """
     directory, layout, _, _, tiered = download
     name = layout.name.topic_partition

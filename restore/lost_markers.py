@@ -32,9 +32,9 @@ def abort_transactions_at_gaps(
 ) -> Iterator[tuple[int, Loss]]:
     """Aborts each transaction whose commit or abort marker may be among the `missing` offsets.
 
-    A transaction is affected if it is still open at the start of a range of missing offsets. This function finds the
-    next marker of that transaction's producer, and rewrites it as an abort marker. If the log has no such marker, the
-    caller must append an abort marker.
+    A transaction is affected if it is still open at the start of a range of missing offsets. With its own marker lost,
+    the transaction would get the outcome of its producer's next marker. So this function rewrites that next marker as
+    an abort marker. If the producer has no further marker in the log, the caller must append an abort marker.
 
     For each affected transaction, yields the producer id and a `Loss` with the transaction's offset range.
 

@@ -52,7 +52,7 @@ def restored_image(
 ) -> MetadataImage:
     """Returns the restored cluster's metadata, given the backup point's metadata in `image`.
 
-    `preset_directories` are the nodes whose directory ids the operator has chosen.
+    `preset_directories` has node ids. For these nodes, the operator has chosen the directory id.
     """
 
     def directory_of(broker_id: int) -> Uuid:
@@ -100,9 +100,9 @@ def _is_tiered(values: Mapping[str, str]) -> bool:
 def _with_schemas_topics(image: MetadataImage, plan: RestorePlan) -> MetadataImage:
     """Returns the metadata with an empty topic added for each schema registry topic that the backup point lacks.
 
-    A registry topic may have been created after the backup point, and clients may still cache the schema ids that it
-    assigned. The restore writes the highest used ids to the topic, so that no id is assigned twice. For that, the topic
-    has to exist.
+    A registry may have created its topic after the backup point. Clients may still cache schema ids from that registry,
+    so these ids must not be assigned again. The restore therefore writes the highest used ids to the topic, and needs
+    the topic to exist.
     """
     topics, configs = dict(image.topics.by_name), dict(image.configs.resources)
     for name in sorted(plan.highest_schema_ids.keys() - topics.keys()):
@@ -211,7 +211,8 @@ def _without_retention(values: Mapping[str, str]) -> dict[str, str]:
     keeps all its records.
 
     Uploads to tiered storage are turned off too, because the copy shares its tiered segments with the original cluster.
-    Someone might run Apache Kafka on the copy. These topic settings also keep Kafka from changing the shared segments.
+    Ordinary topic settings are used for this, so the shared segments are safe even if someone runs Apache Kafka on the
+    copy.
     """
     kept = {name: value for name, value in values.items() if not name.startswith("local.retention.")}
     if _is_tiered(values):

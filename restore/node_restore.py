@@ -95,9 +95,9 @@ class NodeRestore:
         self._may_repeat_writes = False
         """Whether this download has resumed an interrupted attempt, and has not synced its files yet.
 
-        During that time, the download may write bytes that the interrupted attempt has already written. That attempt
-        may have failed to sync these bytes. After a failed sync, a second sync can succeed without making the data
-        durable. So the download's first sync also reads the data back from the disk.
+        The interrupted attempt may have ended with a failed sync, and this download may write the same bytes again.
+        After a failed sync, the next sync of those bytes can report success without storing them. So this download
+        verifies its first sync by reading the data from the disk.
         """
         self._logs = _spread(list(self._led_logs(image)), node.config.log_dirs)
         self._reads = list(plan_reads(self._destinations()))

@@ -1,6 +1,7 @@
-"""Compares a restored node's own settings with the original nodes' settings in the backup.
+"""Finds the settings of the original cluster that a restored node lacks.
 
-The two can differ, because `barnabas restore` writes no server.properties.
+The backup contains the settings of the original nodes. But `barnabas restore` does not write a server.properties file,
+so the restored node may be configured differently.
 """
 
 from __future__ import annotations
@@ -15,15 +16,15 @@ from config.single_node import CLUSTER_ID_KEY
 
 class LackingSettings(NamedTuple):
     safer: dict[str, str]
-    """The retention and durability settings with which this node could lose data that the original cluster would have
-    kept.
+    """The retention and durability settings that are less safe on this node than in the original cluster.
 
-    Maps each setting's name to the value that this node needs in order to be as safe as the original.
+    With its present values, this node could lose data that the original cluster would have kept. The dictionary maps
+    each setting's name to a value that is as safe as the original.
     """
     for_start: dict[str, str]
-    """The settings that `barnabas restore` adds as `--override` options when it prints the command to start the node.
+    """The entries of `safer` that `barnabas restore` prints as `--override` options in the node's start command.
 
-    This is the field `safer`, without the settings that the user has set in this node's configuration.
+    An entry is left out if the user has set that setting in this node's configuration.
     """
     others: list[str]
     """The settings that the original cluster had but this node lacks, each as KEY=VALUE. For a secret, only KEY is

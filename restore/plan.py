@@ -60,16 +60,17 @@ class RestorePlan(msgspec.Struct, frozen=True, kw_only=True):
     """The partitions that have older data than the rest, because the restored backup point is incomplete."""
     commits: tuple[PreparedCommit, ...] = ()
     highest_schema_ids: dict[str, dict[str, int]] = {}
-    """The highest schema id that counts as used, by registry topic and schema context.
+    """The highest schema id that the original cluster may have assigned, by registry topic and schema context.
 
-    The restored registry assigns only higher ids.
+    Each value is the highest known id plus SCHEMA_ID_GAP. The restored registry assigns only higher ids.
     """
     topics: tuple[str, ...] = ()
     """The names and patterns from `--topics`, if only some topics are restored. Empty if all topics are restored."""
     resets_sequences: bool = False
-    """Whether the restore removes idempotent producers from the logs' producer state.
+    """Whether the restored logs forget their idempotent producers, so that any sequence number is accepted from them.
 
-    This is needed if producers that are still running may have written records after the backup point.
+    A producer may have written batches after the backup point, and may still be running. The restored log lacks those
+    batches, so the producer's next batch would be rejected as out of order.
     """
 
     @property

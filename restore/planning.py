@@ -10,14 +10,16 @@ also contains the plan, which the other nodes read when they are restored.
 
 When a node's restore is complete, the restore writes the marker object `restores/GENERATION/NODE` to the backup. A
 second restore of the same node finds the marker, and makes a new plan instead of reusing the old plan. The new plan has
-higher epochs and ids, even if the first restored cluster has never written a point.
+higher epochs and ids than the old plan. That holds even if the cluster from the first restore has never written a point
+of its own.
 
 A restore that makes a copy of the cluster writes nothing to the backup. Its plan is derived from the point, so all
 nodes of the copy compute the same plan.
 
-`--topics` also selects `_schemas`, and `__remote_log_metadata` if a selected topic is tiered. Group offsets are
-restored only if the option names `__consumer_offsets`. `--at` skips unreadable points, unless one of them might be the
-right point for the requested time.
+With `--topics`, the topic `_schemas` is always restored too. If a selected topic is tiered, `__remote_log_metadata` is
+restored as well. Group offsets are restored only if the option names `__consumer_offsets`.
+
+`--at` skips unreadable points, unless one of them might be the right point for the requested time.
 """
 
 from __future__ import annotations
@@ -162,8 +164,8 @@ class Planner:
         point is left.
 
         Normally the result is `plan.point`. But nodes are restored one by one, and the nodes that are already running
-        may have deleted that point as expired. The restore of the first node has appended a copy of the point to the
-        backup. So the result is then the number of the copy.
+        may have deleted that point as expired. In that case, the result is the number of a copy of the point. The copy
+        was appended to the backup when the first node was restored.
 
         The copy outlasts the restore. It can expire only after the cluster has written a newer point with current data
         for all partitions. The cluster cannot write such a point until every partition is restored.

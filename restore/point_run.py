@@ -22,8 +22,10 @@ from storage.backup.state import BackupState, replay
 T = TypeVar("T")
 
 DECODED_BYTES_MAX: Final = 1 << 20
-"""The most bytes of a backup point's partition entries to decode at a time. A single partition is always decoded whole,
-even if it is larger.
+"""The size limit for one round of decoding, in encoded bytes.
+
+A backup point's partitions are decoded a few at a time. A single partition is always decoded whole, even if it exceeds
+this limit.
 """
 
 
@@ -98,7 +100,10 @@ class PointRun:
         return replay(point.decoded(point.encoded, with_sizes=True) for point in self.points)
 
     def partitions(self, keys: Iterable[PartitionKey]) -> Iterator[PartitionBackup]:
-        """Yields each given partition's state at the last of these backup points. The order follows `keys`."""
+        """Yields the state of each partition in `keys`, as of the newest backup point in `self.points`.
+
+        The order follows `keys`.
+        """
         for some in self._groups(keys):
             found = replay(point.decoded(some, with_sizes=False) for point in self.points).partitions
             for key in some:

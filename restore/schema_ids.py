@@ -1,7 +1,8 @@
-"""Keeps a restored schema registry from assigning an id that the original cluster may have used after the backup point.
+"""Keeps a restored schema registry from reusing the ids of lost schemas.
 
-Serializers cache ids. If the id of a lost schema were assigned to another schema, records would be decoded with the
-wrong schema.
+The original cluster may have registered more schemas after the backup was made. The restore loses these schemas, but
+serializers may still have their ids cached. If the restored registry gave such an id to another schema, records would
+be decoded with the wrong schema.
 """
 
 from __future__ import annotations
@@ -22,9 +23,10 @@ def raised_ids(records: Iterable[Record], earlier: Mapping[str, int]) -> dict[st
     Each value is the highest known id plus SCHEMA_ID_GAP. Known ids come from two sources:
 
     - `records` are the records of the registry's topic, in any order.
-    - `earlier` is this function's result from the previous restore. That restore wrote the result to the registry's
-      topic, so `records` normally includes it. `earlier` matters if the restored cluster was lost before it had backed
-      up that topic.
+    - `earlier` is this function's result from the previous restore.
+
+    `earlier` is normally redundant, because the previous restore also wrote these ids to the registry's topic. But the
+    cluster may have been lost again before its next backup of that topic.
     """
     state = State(Config())
     for record in records:

@@ -21,7 +21,7 @@ from storage.segment import LOG, file_name
 _DOWNLOAD: Final = ".download"
 _COPY_BYTES: Final = 1 << 20
 _SEGMENTS_PER_RETENTION_MAX: Final = 1000
-"""The most segments to create for the records of one retention period.
+"""Limits how finely a restore splits a log by time: into at most this many segments per `retention.ms`.
 
 A restore splits a log into segments by `segment.ms`. If `segment.ms` is tiny, that gives a huge number of segments. The
 original log may have had far fewer, because compaction merges small segments.
@@ -149,9 +149,10 @@ def _copy(files: Files, source: File, piece: _Piece, path: str) -> None:
 
 
 def fill_missing_offsets(files: Files, directory: str, missing: Sequence[range], point_time_ms: int) -> int:
-    """Writes a segment with one empty batch for each range of lost offsets, and returns the bytes added.
+    """Writes one segment for each range of lost offsets, and returns the total bytes written.
 
-    The empty batch gets the timestamp of the batch that follows it, so that retention deletes both together.
+    Each segment holds a single empty batch. That batch gets the timestamp of the next batch in the log, so that
+    retention deletes both together.
     """
     size = 0
     paths = segment_paths(files, directory) if missing else {}

@@ -7,16 +7,21 @@ epochs and the producer state of the last remote segment.
 A fork (an independent copy of the cluster) must not depend on remote segments, because the original cluster will delete
 them. So restoring a fork downloads the segments, and the fork's topics are no longer tiered.
 
-A cluster keeps a remote segment for as long as a backup point needs the segment. The cluster first only marks the
-segment for deletion, and deletes it once the oldest backup point is newer than that mark. This comparison of times is
-unreliable after three events: a restore of an earlier point, the undoing of a restore, and the clock going back by over
-a minute. After such an event, no segment is deleted until every point from before the event has expired.
+A cluster keeps a remote segment for as long as a backup point needs the segment. At first, the cluster only marks the
+segment for deletion. The segment is deleted once the oldest backup point is newer than the mark. Three kinds of event
+make the times of backup points unreliable for this purpose:
+
+- An earlier point is restored.
+- A restore is undone.
+- The clock goes back by over a minute.
+
+After such an event, no segment is deleted until every point from before the event has expired.
 
 Segments that the original cluster uploaded after the restored point stay in the bucket unused.
 
-In an incomplete backup point, some partitions have older data than the rest, and `__remote_log_metadata` may be one of
-them. The point then does not know the newest remote segments. The backup may lack their records too, if the local log
-had already deleted them. Those records are then reported as damage.
+In an incomplete backup point, some partitions have older data than the rest. If `__remote_log_metadata` has older data,
+the restore cannot find the newest remote segments. The records of those segments may be missing from the backup too,
+because the leader had already deleted its local copy. The restore reports such records as damage.
 """
 
 from __future__ import annotations
@@ -89,9 +94,7 @@ class TieredPart(NamedTuple):
     offset.
     """
     log_start_offset: int = 0
-    """The restored log's start offset, if the first records in tiered storage are lost so that the log must start
-    later. Otherwise 0.
-    """
+    """The start offset of the restored log if the log's oldest remote segments are lost, and otherwise 0."""
 
     @property
     def download_size(self) -> int:

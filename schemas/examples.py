@@ -11,7 +11,7 @@ from schemas.schema import Schema
 
 PARTS_MAX: Final = 500
 _OPTIONAL_DEPTH: Final = 3
-"""How many levels of nesting in an example value have their optional fields. Deeper levels have only required fields.
+"""An example value includes optional fields down to this nesting depth. Deeper levels have only required fields.
 
 Without this limit, the example for a recursive type would be infinite.
 """

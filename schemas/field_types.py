@@ -75,7 +75,7 @@ class FieldType:
     aliases: tuple[str, ...] = field(default=(), compare=False)
     """The names that an Avro field had in earlier versions of the schema."""
     label: str = field(default="", compare=False)
-    """The name of an Avro type as a branch of a union: its full name, or a word such as `long`."""
+    """The name that identifies this Avro type in a union, such as `com.example.Order` or `long`."""
     label_aliases: tuple[str, ...] = field(default=(), compare=False)
     """The full names that an Avro type had in earlier versions of the schema."""
     number: int | None = field(default=None, compare=False)

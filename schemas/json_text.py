@@ -96,7 +96,8 @@ def check_nesting(text: str, subject: str, max_containers: int) -> None:
 def load(text: str, fraction: Callable[[str], Number], non_finite: bool = False) -> Any:
     """Parses the JSON text of a schema.
 
-    `fraction` converts each number that is not an integer, as the schema language requires.
+    `fraction` converts the text of each non-integer number to a `Number`. The conversion differs between schema
+    languages.
     """
     if not text.strip():
         raise InvalidSchemaError("The schema is empty.")

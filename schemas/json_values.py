@@ -23,7 +23,11 @@ A limit is needed because the time to convert a number grows with the square of 
 
 NON_FINITE = ("NaN", "Infinity", "-Infinity")
 _FLOAT_LIMITS = {"float": (SINGLE_OVERFLOW, 2.0**-150), "double": (float("inf"), 0.0)}
-"""Maps `float` and `double` to two magnitudes: (where a number rounds to infinity, where it rounds to zero)."""
+"""The limits of the types `float` and `double`, each as a pair (too large, too small).
+
+A number rounds to infinity if its magnitude is at least the first limit. It rounds to zero if its magnitude is at most
+the second limit.
+"""
 
 _ENCODER = msgspec.json.Encoder(decimal_format="number")
 _WITH_DIGITS = msgspec.json.Decoder(float_hook=msgspec.Raw)
@@ -110,7 +114,10 @@ def is_number(value: Any) -> bool:
 
 
 def exact(number: float | Decimal) -> int | Decimal:
-    """Returns the number as it was written, not its nearest binary fraction."""
+    """Converts a float to the Decimal with the same printed digits. Other numbers are returned unchanged.
+
+    For example, 0.1 becomes Decimal("0.1"), although the float's binary value is slightly larger.
+    """
     if not isinstance(number, float):
         return number
     is_written = isinstance(number, Number) and len(number.digits) <= MAX_DIGITS

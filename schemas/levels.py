@@ -48,9 +48,9 @@ class Conflict:
     incompatibilities: list[Incompatibility]
 
     def messages(self) -> list[str]:
-        """Returns the `messages` of the registry's response under `verbose=true`.
+        """Returns this conflict's entries for the `messages` list, which the registry sends under `verbose=true`.
 
-        The registry appends `{validateFields: .., compatibility: ..}` as the last message.
+        The caller adds the list's last entry, `{validateFields: .., compatibility: ..}`.
         """
         text = self.earlier.text
         quoted = f"'{text}'" if len(text) <= _QUOTED_CHARACTERS else f"<truncated> '{text[:_QUOTED_CHARACTERS]}...'"

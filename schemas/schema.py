@@ -156,7 +156,8 @@ class Schema(ABC):
         return b"", data
 
     def message_of(self, data: bytes) -> str | None:
-        """Returns the name of the Protobuf message in `data`, for use with `encode`; None for other languages.
+        """Returns the name of the Protobuf message in `data`, for use with `encode`. Returns None for Avro and JSON
+        Schema.
 
         Call this only with data that `decode` has accepted.
         """

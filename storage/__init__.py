@@ -23,9 +23,10 @@ How the log survives a crash:
   removes that mark before it touches a log.
 - After an unclean shutdown, recovery reads every log from its recovery point, and truncates the log after the last
   valid batch. It also rebuilds the indexes, the producer state and the leader epochs.
-- Missing offsets are legal in every log, because Apache Kafka may have compacted it. A rolled segment is marked as
-  unsealed until it is synced, so recovery can tell a torn write from a compaction gap. A time index without its segment
-  shows that the segment's file was lost.
+- A gap in the offsets is legal in every log, because Apache Kafka may have compacted the log. But a crash also leaves a
+  gap if it cuts off the unsynced end of a segment. To tell these cases apart, a rolled segment is marked as "unsealed"
+  until it is synced. Recovery treats a gap after an unsealed segment as an incomplete write.
+- A time index without its segment shows that the segment's file was lost.
 - Logs that the metadata does not know are renamed to `...-stray` and kept. Foreign files and folders are left alone
   (log_folders.py).
 """

@@ -99,10 +99,10 @@ def end_of_batches(file: File, position: int, end: int, next_offset: int) -> tup
 
 
 def end_of_first_record(file: File, position: int, end: int, offset: int, wait: bool) -> int | None:
-    """Returns the file position up to which a reader must read to be sure of getting a record at or after `offset`.
+    """Finds the first batch that is sure to have a record at or after `offset`, and returns the file position where
+    that batch ends.
 
-    The result is the end of a batch. It is None if no suitable batch lies between the file positions `position` and
-    `end`.
+    The search covers the file positions from `position` to `end`. Returns None if it finds no such batch.
 
     Within the first `_SEARCH_BYTES`, transaction markers are skipped. Beyond that, a marker counts as a record. This
     limit keeps the search fast in a compacted log with a long run of markers.

@@ -1,12 +1,12 @@
 """Encodes and decodes the checkpoint files and other small text files of a log directory.
 
-    recovery-point-offset-checkpoint, log-start-offset-checkpoint,      version 0 \\n number of entries \\n
-    replication-offset-checkpoint, cleaner-offset-checkpoint            "topic partition offset" lines
-    leader-epoch-checkpoint   (in each partition's directory)           the same with "epoch start-offset" lines
-    partition.metadata        (in each partition's directory)           "version: 0" \\n "topic_id: <uuid>"
-    meta.properties                                                     Java properties: version=1, cluster.id, node.id,
-                                                                        directory.id
-    .kafka_cleanshutdown                                                {"version":0,"brokerEpoch":N}
+- recovery-point-offset-checkpoint, log-start-offset-checkpoint, replication-offset-checkpoint and
+  cleaner-offset-checkpoint: a line with the version (0), a line with the number of entries, and then a line
+  "topic partition offset" for each entry.
+- leader-epoch-checkpoint, in each partition's directory: the same layout, but each entry is "epoch start-offset".
+- partition.metadata, in each partition's directory: the two lines "version: 0" and "topic_id: <uuid>".
+- meta.properties: the Java properties version=1, cluster.id, node.id and directory.id.
+- .kafka_cleanshutdown: {"version":0,"brokerEpoch":N}
 
 The formats are Kafka's. Decoding raises DecodeError for anything else. The exception is an empty checkpoint file, which
 Kafka creates; it is decoded as having no entries. Kafka's counterparts: CheckpointFile, PartitionMetadataFile,

@@ -152,7 +152,8 @@ class LogDirectories:
         self.are_strays_logs = False
         """Whether the folder of a stray log is named `...-stray-0` instead of `...-stray`.
 
-        Kafka before 3.7 fails to start if it finds a `...-stray` folder, but takes `...-stray-0` for an ordinary log.
+        Kafka before 3.7 fails to start if it finds a `...-stray` folder. A `...-stray-0` folder is harmless, because
+        those versions load it as partition 0 of an unknown topic.
         """
         self.corrupt: dict[TopicPartition, CorruptLogError] = {}
         """The partitions whose log could not be opened, with the error. Their log directories stay online."""
@@ -602,9 +603,11 @@ class LogDirectories:
     def delete(self, topic_partition: TopicPartition, now_ms: int, *, is_future: bool = False) -> LogDirectory | None:
         """Renames a log's folder for later removal by `take_deletions`, and returns the log directory that held it.
 
-        That directory's checkpoints still list the log. The caller must rewrite the checkpoints, and can do so once for
-        many deleted logs. Returns None if there is no such log, and raises StorageError if the log may be in an offline
-        directory.
+        The directory's checkpoints still list the log, so the caller must rewrite them. One rewrite is enough for many
+        deleted logs.
+
+        If the log is not found, the result is None. But if any directory is offline, the missing log could be there, so
+        StorageError is raised instead.
         """
         return self._set_aside(topic_partition, DirectoryKind.DELETE, now_ms, is_future)
 
@@ -750,11 +753,10 @@ class LogDirectories:
         return [self._checkpoint(directory) for directory in changed]
 
     def begin_copy(self, log: Log, now_ms: int) -> Callable[[], Log]:
-        """Returns a job that creates an empty log, into which the caller can copy the partition again from another
-        replica. This copy is meant to replace `log`.
+        """Begins to replace `log` with a fresh copy from another replica.
 
-        Call `adopt_copy` or `discard_copy` afterwards. Until then no checkpoint lists the copy, and a restart deletes
-        the copy.
+        Returns a job that creates the copy as an empty log. The caller fills the copy, and then calls `adopt_copy` or
+        `discard_copy`. Until that call, no checkpoint lists the copy, and a restart deletes the copy.
         """
         directory = self.of(log)
         path = directory.file(marked_name(log.topic_partition, DirectoryKind.DELETE, self._new_uuid()))
@@ -872,7 +874,8 @@ class LogDirectories:
         Returns None if the checkpointed values are already low enough.
 
         All logs of a directory share the checkpoint files, so a job for another log may rewrite the files before the
-        truncation. This method therefore also lowers the values in memory, from which every such job is created.
+        truncation. Such a job takes this log's values from memory. This method therefore lowers the values in memory
+        too.
         """
         directory = self.of(log)
         point = log.truncation_point(offset)

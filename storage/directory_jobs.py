@@ -139,10 +139,10 @@ class LogDirectory:
         self.gone[topic_partition] = self.gone_number
 
     def keep_missing(self, name: TopicPartition) -> None:
-        """Keeps a log's offsets in the checkpoint files, although the log was not found at startup.
+        """Keeps a missing log's offsets in the checkpoint files.
 
-        The checkpoints show that the log should exist. With these entries kept, the next start and fsck also report the
-        log as missing.
+        A log is missing if the checkpoint files list it, but it was not found at startup. Keeping its offsets lets fsck
+        and the next start notice the missing log too.
         """
         end_offset, start_offset = self.missing[name]
         self._note(self.recovery_points, name, end_offset)
@@ -269,8 +269,9 @@ class LoadJob:
         checkpoint: CheckpointJob | None = None,
         is_old: bool = False,
     ) -> None:
-        """Creates the job. `is_old` means that the log was found at startup, so its folder's entry in the log directory
-        is already synced.
+        """Creates the job.
+
+        `is_old` means that the log was found at startup. Its folder is not new, so the parent directory needs no sync.
         """
         self.directory = directory
         self.name = name
@@ -344,9 +345,10 @@ class LoadJob:
         )
 
     def _confirm_topic(self, manifest: LogManifest) -> bool:
-        """Returns whether the log's folder has the topic id that was saved with its list of segments (`manifest`).
+        """Returns whether `manifest`, the log's saved segment list, has the same topic id as the log's folder.
 
-        If the folder's topic id is missing or damaged, it is restored from the manifest.
+        The folder's topic id may be missing or damaged. If the manifest lists any segments, the id is then restored
+        from the manifest, and the result is True.
         """
         found, expected = None, manifest.topic_id
         with suppress(CorruptLogError):
@@ -376,7 +378,7 @@ class LoadJob:
 
 
 def check_name_is_free(files: Files, directory: LogDirectory, topic_partition: TopicPartition) -> None:
-    """Raises ForeignFolderError if a user's folder has the name of the partition's log."""
+    """Raises ForeignFolderError if the path for the partition's log is taken by a folder of unrelated files."""
     path = directory.file(log_name(topic_partition))
     if (why := describe_foreign(files, path)) is not None:
         raise ForeignFolderError(directory.path, path, why)

@@ -89,9 +89,9 @@ class DiskTimer:
     def describe(self, responsive_s: float) -> DiskHealth:
         """Returns the disk's current latency figures.
 
-        The figures include how long the oldest unfinished sync or write has been running. A pause of the whole process
-        would inflate that time, although the disk is fine. So the time is capped at `responsive_s`, the number of
-        seconds since the process last stalled.
+        One figure is the age of the oldest unfinished sync or write. If the whole process has stalled, that age can be
+        high even on a healthy disk. So only the time since the last stall counts. `responsive_s` is that time, in
+        seconds.
         """
         started, syncs = self._started_s.copy(), self._syncs.copy()
         now_s = self._monotonic()

@@ -1,9 +1,10 @@
 """Classifies an OSError by its effect on the log directory.
 
-Most errors mean that the disk can no longer be trusted. They become StorageError, and the directory goes offline. A
-full disk and a lack of file descriptors or memory are less serious, and become TransientStorageError. The operation
-left nothing behind and may succeed later; reads continue, and acknowledged data is safe. Kafka takes the directory
-offline in these cases too.
+Most errors mean that the disk can no longer be trusted. They become StorageError, and the directory goes offline.
+
+Running out of disk space, file descriptors or memory is less serious. These errors become TransientStorageError: the
+failed operation has changed nothing, and a retry may succeed. Reads continue, and acknowledged data is safe. Kafka
+takes the directory offline in these cases too.
 """
 
 from __future__ import annotations
@@ -50,7 +51,10 @@ class UnrecoveredLogError(CorruptLogError):
 
 
 class ForeignFolderError(TransientStorageError):
-    """A user's folder has the name that a log needs. The log can be created once the user's folder is moved."""
+    """A log cannot be created, because a folder with the log's name already exists and holds unrelated files.
+
+    The log can be created once that folder is moved away.
+    """
 
     def __init__(self, directory: str, path: str, why: str) -> None:
         super().__init__(directory, f"{path} is in the way: {why}")

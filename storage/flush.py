@@ -1,8 +1,9 @@
 """Flushing a log: tracks its unsynced changes, and builds the job that syncs them.
 
 The thread that owns the log records each change in `UnsyncedChanges`, and creates a `FlushJob` from these changes. An
-executor runs the job once, and the owner then completes the flush: see Log.flush_begin. The job syncs everything that
-recovery relies on below the new recovery point, in this crash-safe order:
+executor runs the job once. The owner then completes the flush, which advances the log's recovery point: see
+Log.flush_begin. Crash recovery trusts all data below the recovery point. So the job syncs that data and its related
+files, in this crash-safe order:
 
 1. the leader epoch checkpoint
 2. the log's folder, if a truncation has removed files from it
@@ -12,8 +13,8 @@ recovery relies on below the new recovery point, in this crash-safe order:
 6. the log's folder, if it has new files
 
 If a sync fails, the log directory goes offline. The sync is never retried, because the kernel may have dropped the
-unwritten pages, and would then report success. After a recovery, the first job may also have to read the recovered data
-back (rewrite.py).
+unwritten pages, and would then report success. A sync may also have failed just before a crash. So the first job after
+a crash may have to read the recovered data from the disk, to verify that the data is there (rewrite.py).
 
 The job also writes the indexes of newly rolled segments, because that would take too long on the event loop. Meanwhile
 the log's owner may want to truncate or delete one of these segments. The owner must first remove the segment from the
@@ -210,10 +211,14 @@ class UnsyncedChanges:
         removed files.
         """
         self.is_parent_synced = is_parent_synced
-        """Whether the log folder's entry in its log directory has been synced."""
+        """Whether the log directory has been synced since this log's folder was created in it. Until then, a crash can
+        lose the whole folder.
+        """
         self.unchecked: RewrittenData | None = None
-        """The data that crash recovery has written again, and that the next flush must read back from the disk
-        (rewrite.py).
+        """Recovered data that is not yet known to be on disk, or None.
+
+        After a crash, recovery writes the log's unsynced data again, in case an earlier sync has failed. The next flush
+        must verify that data by reading it from the disk (rewrite.py).
         """
         self._is_topic_id_synced = is_topic_id_synced
         self._files = files
@@ -322,10 +327,11 @@ class UnsyncedChanges:
             self._leader_epochs.dirty = True
 
     def take_over_epochs(self) -> None:
-        """Stops a discarded flush job from writing the leader epoch checkpoint.
+        """Keeps a discarded flush job from writing the leader epoch checkpoint, so that the log can write that file
+        itself.
 
-        When the log removes data that a flush job is syncing, it discards the job (`discard_flush`). But the job may
-        keep running on its thread, and could then overwrite a newer checkpoint with outdated epochs.
+        `discard_flush` does not stop the job's thread. Without this call, the job could overwrite a newer checkpoint
+        with outdated epochs.
         """
         job = None if self._discarded is None else self._discarded()
         if job is not None:

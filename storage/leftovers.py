@@ -2,11 +2,11 @@
 
     NNN.*.deleted      a file awaiting removal
     NNN.*.cleaned      unfinished output of the cleaner or of a split; discarded
-    NNN.*.swap         finished, and about to replace all segments from its first offset to its last
+    NNN.*.swap         a finished segment that is about to replace the old segments in its offset range
 
 These files are handled as in Kafka, so the cleanup also works after Kafka's own cleaner was killed at any point. The
-one difference is that a `.swap` segment never replaces a segment with later offsets than its own (`find_short_swaps`).
-Only regular files with such names count; other files are left alone. Kafka's counterpart:
+one difference: a `.swap` segment is discarded if the old segment of the same name is intact and ends at a higher offset
+(`find_short_swaps`). Only regular files with such names count; other files are left alone. Kafka's counterpart:
 LogLoader.removeTempFilesAndCollectSwapFiles.
 """
 
@@ -80,7 +80,8 @@ def find_short_swaps(files: ReadableFiles, directory: str, finished: Sequence[st
 
     - Someone copied a running node's files, and later copied them again into the same folder. The `.swap` file is left
       over from the first copy. Between the two copies, compaction merged newer records into the intact segment.
-    - A crash interrupted a swap. The intact segment then still has all its records.
+    - Compaction removed the last records of the segment, and a crash interrupted the swap. The intact segment still has
+      all its records.
     """
     short = {name[:20] for name in finished if name.endswith(LOG + SWAP) and _is_short(files, directory, name)}
     return [name for name in finished if name[:20] in short]
@@ -139,9 +140,9 @@ def tidy(files: Files, directory: str, names: list[str]) -> list[str]:
 def remove_cleaned(files: Files, directory: str) -> None:
     """Removes the `.cleaned` files that an unfinished compaction pass has left in an open log's folder.
 
-    These files must be gone before the next pass swaps in its segments. Suppose that one old file remains, and the node
-    crashes during that swap. At the next start, the old file would make the new pass look unfinished. The node would
-    then wrongly discard all `.swap` files with later offsets.
+    These files must be gone before the next pass swaps in its segments. At startup, a `.cleaned` file marks all `.swap`
+    files with the same or a higher base offset as unfinished. So after a crash during the swap, a leftover `.cleaned`
+    file could make the node discard finished `.swap` files.
     """
     with suppress(FileNotFoundError):  # The log has been deleted, or is on its way to another name.
         for name in leftovers_among(files, directory, files.list_dir(directory)):
@@ -260,8 +261,8 @@ def _pieces(source: File, base_offset: int, path: str) -> list[tuple[int, int, i
 def copy_range(files: Files, source: File, path: str, start: int, end: int, *, first: int = 0) -> None:
     """Copies the bytes from `start` to `end` of `source` into a new file, and syncs it.
 
-    The copy starts at about the file position `first` and runs to `end`. The part before `first` is copied last. Use
-    `first` for bytes that may exist only in the page cache, because reading the earlier part could evict them.
+    `first` is a position in `source`. The bytes from about that position to `end` are copied before the rest. This
+    helps if those bytes exist only in the page cache, because reading the rest could evict them.
     """
     target = files.open(path, exclusive=True)
     for position in sorted(range(start, end, COPIED_BYTES), key=lambda each: each + COPIED_BYTES <= first):

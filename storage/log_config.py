@@ -38,8 +38,8 @@ class LogConfig(msgspec.Struct, frozen=True, kw_only=True):
     has_remote_store: bool = False
     """Whether this node can use remote storage.
 
-    A node that cannot use remote storage may still host a tiered log. That log must then keep its log start offset, its
-    leader epochs and all its segments.
+    A node that cannot use remote storage may still host a tiered log. The node must then not advance the log start
+    offset, drop leader epochs, or delete segments for retention.
     """
     local_retention_bytes: int = -1
     local_retention_ms: int = 604_800_000

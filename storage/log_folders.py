@@ -1,7 +1,7 @@
-"""Tells the folder of a log from a user's folder, and keeps users' files in place when a log goes away.
+"""Decides whether a folder holds a log or a user's files, and keeps a user's files in place when a log is removed.
 
-A name such as `2024-01` does not make a folder a partition; only its files do. There is no marker file, so folders
-written by Apache Kafka or by earlier releases are recognized too.
+Kafka treats every folder with a name such as `2024-01` as a partition. Barnabas also looks at the files in the folder.
+Barnabas needs no marker file, so it also recognizes logs that Apache Kafka or an earlier release wrote.
 
     files of a log   other files
     no               no            empty: a log only if a checkpoint lists it
@@ -9,7 +9,7 @@ written by Apache Kafka or by earlier releases are recognized too.
     yes              no            a log
     yes              yes           a log; when the log is deleted or set aside, the other files keep their paths
 
-Files that an operating system or a file manager leaves in any folder count as neither. Kafka goes by the name alone.
+The table ignores files such as `.DS_Store`, which an operating system or a file manager can leave in any folder.
 """
 
 from __future__ import annotations

@@ -2,8 +2,8 @@
 
 The steps are, in order:
 
-- Operations that a stop has interrupted, such as a compaction, are finished or undone. Segments whose offsets are too
-  far apart for an index are split (both in leftovers.py).
+- Interrupted operations, such as a compaction, are finished or undone (leftovers.py).
+- A segment is split if it spans more offsets than its index can address (leftovers.py).
 - The log's end is found. After a clean shutdown, only the end of the last segment is read. After a crash, only the
   offsets below the recovery point are known to be synced. So the segments from there on are scanned (recovery.py). The
   log ends where its valid batches end, and the rest is deleted.
@@ -77,12 +77,17 @@ class LoadedLog(NamedTuple):
     replay_offset: int | None
     unconfirmed_tail: UnconfirmedTail | None
     unchecked: RewrittenData | None
-    """The data that recovery has rewritten, and that the first flush must read back from the disk."""
+    """The data that recovery has rewritten, but has not yet verified on the disk.
+
+    The log's first flush must verify this data: it syncs the data, and then reads it back (rewrite.py).
+    """
 
 
 class LogLoader:
-    """Loads one log. The caller passes `producer_state` and `leader_epochs` with the contents that are on disk. `load`
-    changes both in place to match the log.
+    """Loads one log.
+
+    The caller first reads `producer_state` and `leader_epochs` from the disk. `load` then updates both objects in
+    place, so that they match the log.
     """
 
     def __init__(
@@ -478,8 +483,9 @@ class LogLoader:
         return next_offset
 
     def _rewrite_small_files(self, segments: list[Segment], first_scanned: int) -> None:
-        """During crash recovery, rewrites the log's small files, such as indexes, whose last sync may have failed
-        (rewrite.py).
+        """Rewrites some of the log's small files, such as indexes, during crash recovery.
+
+        The last sync of these files may have failed, so their contents may exist only in the page cache (rewrite.py).
 
         Files that the recovery scan rebuilds anyway are skipped.
         """
@@ -496,8 +502,10 @@ class LogLoader:
         """Syncs the log's folder if the previous process may have died between a segment roll and the next flush.
 
         A roll closes one segment and creates a file for the next. Until the folder is synced, a power failure can
-        remove the new file, which makes the closed segment active again. That must not happen once this node has listed
-        the segment as closed in the manifest (the saved list of segments).
+        remove the new file. The closed segment would then be the active segment again.
+
+        This node is going to list the segment as closed in the manifest (the saved list of segments). The folder must
+        be synced first, so that a power failure cannot make the manifest wrong.
 
         The sync is needed if a segment begins at the recovery point, and the manifest does not list the previous
         segment as closed yet.
@@ -509,9 +517,9 @@ class LogLoader:
     def _extend_unconfirmed(self, scan: SegmentScan, next_offset: int) -> None:
         """Updates `_unconfirmed` after crash recovery has scanned one more segment.
 
-        A batch's checksum covers neither its offset nor its leader epoch. Only a later batch can confirm these two
-        fields. So the batches at the end of the scanned data may still be unconfirmed, and `_unconfirmed` describes
-        those batches.
+        A batch's checksum covers neither its offset nor its leader epoch. Damage to these fields normally shows when
+        the next batch does not fit. But the last scanned batch has no next batch yet. `_unconfirmed` describes the
+        last scanned batches if their offsets or epochs are still in doubt.
         """
         if self._unconfirmed is not None and self._unconfirmed.is_out_of_order:
             self._unconfirmed = self._unconfirmed._replace(next_offset=next_offset)
@@ -553,7 +561,8 @@ class LogLoader:
     ) -> None:
         """Rebuilds the producer state up to `end_offset`, from the latest snapshot and the batches after it.
 
-        `active_offset` is the offset after the last closed segment. Only the offsets below it can have been compacted.
+        `active_offset` is where the closed segments in `segments` end. Compaction cannot have removed any batch at or
+        after that offset.
         """
         state = self._producer_state
         state.truncate_and_reload(log_start_offset, end_offset, self._now_ms)

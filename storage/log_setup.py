@@ -126,12 +126,11 @@ def rebuild_leader_epochs(epochs: LeaderEpochs, segments: Sequence[Segment], epo
 
 
 def confirmed_start_offset(directory: str, checkpointed: int, epochs: LeaderEpochs) -> int:
-    """Returns the log start offset to use after a clean shutdown. This is `checkpointed`, unless that value looks
-    damaged.
+    """Checks the `checkpointed` log start offset after a clean shutdown, and returns the log start offset to use.
 
     The checkpoint has no checksum, and a value that is too high would make all replicas delete records. After a clean
-    shutdown, the first leader epoch starts at the log start offset. So the checkpointed value is compared with that
-    epoch's start. The lower of the two is returned.
+    shutdown, the first leader epoch starts at the log start offset. So if `checkpointed` is above that epoch's start,
+    the checkpoint counts as damaged, and the epoch's start is returned instead.
     """
     earliest = epochs.earliest
     if earliest is None or checkpointed <= earliest.start_offset:

@@ -38,8 +38,8 @@ class LogSlice:
         """Creates a slice of the segment `segments[number]`. `segments` are the log's segments at the time of the read.
 
         `first_offset` is the base offset of the slice's first batch. For an empty slice, `first_offset` is normally the
-        offset at which the read began. There is one exception: a read of the offsets 10 to 19 may find that the log has
-        no batch there. `first_offset` is then 20, the end of the range.
+        offset at which the read began. But if the log has no batch at or after that offset, `first_offset` is the end
+        of the range that was read. For example, it is 20 after such a read of the offsets 10 to 19.
 
         If the slice finds signs of damage, it calls `suspect` with an offset in the affected segment.
         """

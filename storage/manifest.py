@@ -7,9 +7,10 @@ The manifest is written with the checkpoints, and lists only synced segments. Wh
 keeps the `.deleted` file until a manifest without that segment is on disk. So if a listed segment has neither a `.log`
 nor a `.deleted` file, it is lost. If it is smaller than listed, it has lost its end.
 
-Apache Kafka and older releases do not update the manifest, so it is outdated after they have run on the directory. To
-detect this, the manifest stores the broker epoch, which is new each time that any broker starts on the directory. The
-manifest is trusted only if the stored epoch is the broker epoch of the most recent run.
+Apache Kafka and older releases do not update the manifest, so it is outdated after they have run on the directory. The
+broker epoch reveals this, because every run of a broker gets a new epoch, even under Apache Kafka. The manifest stores
+the epoch of the run that wrote it. At startup, the node trusts the manifest only if that epoch is the epoch of the
+previous run.
 """
 
 from __future__ import annotations
@@ -44,10 +45,10 @@ class LogManifest(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     topic_id: Uuid | None = None
     start_offset: int = 0
-    """The log start offset, or 0 if the checkpoint file has no start offset for this log.
+    """A copy of this log's entry in the file log-start-offset-checkpoint, or 0 if that file has no entry for this log.
 
-    The checkpoint normally omits a start offset that equals the first segment's base offset, because the segment's file
-    name already shows that offset.
+    A log normally has no entry if it starts at the base offset of its first segment. The segment's file name already
+    shows that offset.
     """
     segments: tuple[int, ...] = ()
     with_aborts: tuple[int, ...] = ()
@@ -67,11 +68,14 @@ class LogManifest(msgspec.Struct, frozen=True, array_like=True, gc=False):
     lost_start: LostStart | None = None
     producers_gap_end: int = 0
     confirmed_producers: Mapping[int, int] = {}
-    """The producers that are confirmed to have no batches missing after their last batch in this log. Maps each
-    producer id to that batch's last offset.
+    """The producers that are known to have lost no batches in a later offset gap. Maps each producer id to the last
+    offset of the producer's last batch in this log.
 
-    If the log has an offset gap after that batch, the producer may have written more batches at the missing offsets.
-    Only a comparison with another replica can rule that out. This is a saved copy of `ProducerState.confirmed_offsets`.
+    For example, a producer's last batch ends at offset 90, and the offsets 100 to 199 are missing from the log. The
+    producer may have written more batches at the missing offsets. Once a comparison with another replica has ruled that
+    out, the producer is listed here with the offset 90.
+
+    This is a saved copy of `ProducerState.confirmed_offsets`.
     """
     tombstones_due_ms: int | None = None
     """When the last tombstone in the compacted part of the log expires; 0 if there is none, and None if unknown."""

@@ -1,6 +1,7 @@
-"""Identifies the page cache that holds a file's unsynced writes.
+"""Detects whether a restart of the node may have lost a file's unsynced writes.
 
-If this id is the same after a restart of the node, the restart has lost no unsynced writes.
+Unsynced writes are in the operating system's page cache. `page_cache_id` returns an id for a file's cached data. If the
+id is the same before and after the restart, no writes were lost.
 """
 
 from __future__ import annotations

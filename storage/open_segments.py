@@ -9,8 +9,8 @@ limits:
   append reopens it.
 
 All logs of a node share one `OpenSegments`. Several threads use it without a lock, because every step is one dictionary
-operation. At worst, a race closes a file early or late. That cannot break a read in progress: closing only drops the
-segment's reference to the file. The descriptor stays open as long as a reader has a reference too (files.py).
+operation. At worst, a race makes a segment give up its file early or late. A read in progress is safe, because the
+reader has its own reference to the file. The descriptor is closed only when the last reference is gone (files.py).
 """
 
 from __future__ import annotations
@@ -65,8 +65,8 @@ class OpenSegments:
     def is_scarce(self) -> bool:
         """Whether the limit on open segment files is reached, so that opening one file closes another.
 
-        A reader should then release a segment's file quickly, and not hold it until a client has received the data. A
-        file that a reader holds stays open even after its segment has closed it, and so would exceed the limit.
+        A reader should then release a segment's file quickly, without waiting for a client to receive the data. A file
+        cannot be closed while a reader holds it, so slow readers would push the node over the limit.
         """
         return len(self._active) >= self._active_max or len(self._segments) >= self._segments_max < SEALED_MAX
 

@@ -42,8 +42,10 @@ The number is chosen to fill whole pages in both index files. Writing part of a 
 first.
 """
 _OVERLAP: Final = 2
-"""How many extra entries are read before and after an index page. A lookup may need the last two entries at or below
-the offset or timestamp that it looks for. Those entries may lie on the previous page.
+"""When a page of the index file is read, this many entries of each neighboring page are read with it.
+
+A lookup may need the last two entries that do not exceed the wanted offset or timestamp. Near the start of a page,
+those entries may lie on the previous page.
 """
 
 Entries = TypeVar("Entries", OffsetIndex, TimeIndex)

@@ -4,7 +4,8 @@ the log.
 Reading during a change is safe for these reasons:
 
 - The list `segments` is replaced, never mutated, and a reader reads each changing value only once.
-- Segments and indexes keep the data that a reader holds (segment.py), and a slice keeps its file open (log_slice.py).
+- Segment and index data stays valid while a reader uses it (segment.py), and a slice keeps its file open
+  (log_slice.py).
 - If retention or compaction has removed a segment's file, the reader retries with the current segments.
 
 A result may be slightly stale, but never wrong. A read never goes beyond the caller's `max_offset`, or beyond the
@@ -57,7 +58,10 @@ class RemoteOffsetError(ApiError):
 
 
 class ReadableLog:
-    """The base class of `Log` with its lookups by offset, time and epoch, which are safe on any thread."""
+    """Looks up records in a log by offset, time and epoch. The lookups are safe on any thread.
+
+    This is the base class of `Log`.
+    """
 
     topic_partition: TopicPartition
     log_dir: str
@@ -126,7 +130,8 @@ class ReadableLog:
         min_one_batch: bool = True,
         wait: bool = True,
     ) -> LogSlice:
-        """Finds the records from the batch that contains `start_offset` on, up to `max_bytes` and before `max_offset`.
+        """Returns a slice of the log, starting with the batch that contains `start_offset`. The slice is limited to
+        `max_bytes`, and ends before `max_offset`.
 
         The slice begins with a whole batch, but may end within one. If the first batch is larger than `max_bytes`, the
         slice is empty, unless `min_one_batch` is set. If `wait` is False, BlockingIOError is raised if the lookup would
@@ -338,7 +343,8 @@ class ReadableLog:
         The method requests a verification of the whole segment in two cases:
 
         - The batches at that offset are damaged.
-        - The previous call saw a read at the same offset. A consumer may then be stuck at damage further on.
+        - The latest read was at the same offset in the previous call too. A consumer may be stuck there because of
+          damage later in its fetch response, and this method checks only the first batches.
         """
         if (offset := self.last_read_offset) is not None:
             with suppress(OSError, ApiError, StorageError):  # The readers get these errors too.

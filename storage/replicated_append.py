@@ -24,12 +24,13 @@ cheaper.
 def append_replicated(log: Log, records: Buffer, leader_epoch: int, now_ms: int) -> int | None:
     """Appends a follower's fetched batches one by one, and returns how many bytes it appended. Needs the C extension.
 
-    The function first checks all batches. Each must be intact, complete, in `leader_epoch`, and next in offset order.
-    If any batch fails this check, nothing is appended and the result is None.
+    Every batch must be intact, complete, in `leader_epoch`, and next in offset order. Otherwise the function appends
+    nothing and returns None.
 
-    Appending stops at the first batch that the fast path cannot handle, such as an abort marker. With more than
-    `_SINGLE_WRITES_MAX` batches, the result is 0. The caller appends the remaining batches with
-    `Log.append_as_follower`.
+    The function may leave valid batches for the caller to append with `Log.append_as_follower`:
+
+    - If there are more than `_SINGLE_WRITES_MAX` batches, it leaves all of them and returns 0.
+    - Otherwise it stops at the first batch that the fast path cannot handle, such as an abort marker.
     """
     batches = native.read_replicated(records, log.log_end_offset, leader_epoch, crc32c)
     if batches is None:

@@ -28,7 +28,7 @@ from storage.segment import Segment
 logger = logging.getLogger(__name__)
 
 _CLOCKS_APART_MS: Final = 3_600_000
-"""How far in the future a record's timestamp must be before retention logs a warning. A smaller difference counts as
+"""Retention logs a warning if a record's timestamp is more than this far in the future. A smaller difference counts as
 ordinary clock skew.
 """
 EXPIRY_PERIODS: Final = 10

@@ -53,10 +53,11 @@ logger = logging.getLogger(__name__)
 
 START_CHECK_BYTES: Final = 16 << 20
 LOG_CHECK_BYTES_MIN: Final = 1 << 20
-"""The minimum cost, in bytes, of checking one log after crash recovery.
+"""The minimum number of bytes that are deducted from a `CheckBudget` for each log.
 
-A starting node reads recovered data back from the disk, up to a total number of bytes (`CheckBudget`). Even a tiny log
-is charged this much, because the log must be synced first. A sync takes about as long as reading this many bytes.
+After crash recovery, a starting node verifies logs by syncing them and reading their recovered data back. The budget
+limits how long this takes, but counts in bytes. Even a tiny log needs a sync, which takes about as long as reading this
+many bytes.
 """
 _WRITE_ERRORS: Final = UNREADABLE | DISK_FULL
 
@@ -86,10 +87,10 @@ class CheckBudget:
 
 
 AFTER_FAILED_SYNC: Final = CheckBudget(UNLIMITED, may_have_failed_sync=True)
-"""The budget without a limit: a starting node reads all recovered data back, to verify that the data is on the disk.
+"""An unlimited `CheckBudget`. With it, a starting node verifies all recovered data by reading it back from the disk.
 
-A sync may have failed before a crash, so verifying everything is the safe default. A node uses a limited budget only if
-it knows of no disk failure; see `choose_check_budget`.
+This is the safe default, because a sync may have failed before the crash. A node uses a limited budget only if it knows
+of no disk failure; see `choose_check_budget`.
 """
 
 
@@ -116,11 +117,14 @@ def withdraw_run_state(files: Files, log_dir: str) -> None:
 
 
 def clear_old_errors(files: Files, directory: str, names: Iterable[str]) -> None:
-    """Clears the write errors that an earlier process has left on the named files. Raises OSError.
+    """Syncs the named files, so that later syncs do not report write errors from before this process started.
 
-    Linux reports such an error at the file's next sync, and then forgets the error. So this function syncs each file.
-    If an index or another small file reports an error, the function also writes that file again. It does not rewrite
-    `.log` files: the caller must write their unsynced batches again.
+    When a background write fails, Linux remembers the error and reports it once, at the file's next sync.
+
+    A file that reports such an error may have data that never reached the disk. If it is an index or another small
+    file, this function rewrites it. For a `.log` file, the caller must rewrite the unsynced batches.
+
+    Raises OSError.
     """
     failed = RewrittenData(files)
     for name in names:
@@ -231,10 +235,12 @@ class RewrittenData:
             self.clear()
 
     def check(self, directory: str, log_dir: str) -> None:
-        """Syncs the data that crash recovery has written again, and reads it back from the disk. The log may already be
-        in use. This works on any thread.
+        """Verifies that the rewritten data is on the disk, by syncing the data and reading it back.
 
-        Raises StorageError after a mismatch, DiskFullError while the disk still refuses the rewrite, and OSError.
+        This method may run on any thread, even while the log is in use.
+
+        Raises StorageError if the disk has different data, and DiskFullError if the disk is still too full for the
+        rewrite. May also raise OSError.
         """
         paths = [f"{directory}/{name}" for name in self._small_files]
         if self._is_refused:
@@ -281,7 +287,8 @@ def bring_to_disk(files: Files, path: str, ranges: Sequence[RangeChecksum]) -> N
     """Makes sure that freshly written byte ranges of a file are really on the disk.
 
     This syncs the file, and reads the ranges back from the disk. A checksum mismatch means that some data is only in
-    the page cache. The function then copies the file through the page cache, and replaces the file with the copy.
+    the page cache. The function then copies the file with ordinary reads, which see the cached data. The copy replaces
+    the file.
 
     Call this right after writing the ranges. Nothing else may use the file meanwhile. Raises OSError.
     """
@@ -362,9 +369,9 @@ def _is_small_file_lost(files: Files, path: str) -> bool:
 
 
 def _is_segment_lost(segment: Segment) -> bool:
-    """Whether some of a segment's recovered batches are missing from the disk, even after a sync.
+    """Whether some of the batches that crash recovery rewrote in this segment are still missing from the disk.
 
-    Crash recovery has written these batches again. This function syncs the segment, and reads the batches back.
+    To find out, this function syncs the segment and reads the batches back.
 
     Returns False if the segment was deleted or truncated in the meantime. After a truncation, the next flush repeats
     the check.

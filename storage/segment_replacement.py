@@ -1,8 +1,9 @@
 """Replaces old segments with the segment that compaction or a repair has written, in crash-safe steps.
 
-    1  *.cleaned -> *.swap      From now on a restart finishes the replacement (leftovers.py).
-    2  old ones  -> *.deleted   The log reads the new segment from its *.swap.
-    3  *.swap    -> final
+1. The new segment's files are renamed from `*.cleaned` to `*.swap`. If the node crashes after this step, the next start
+   finishes the replacement (leftovers.py).
+2. The log switches to the new segment, and the old segments' files are renamed to `*.deleted`.
+3. The `*.swap` files get their final names.
 
 After each step, an executor syncs the log's folder. The renames themselves run on the thread that owns the log. They
 would be unsafe on an executor: while a rename is queued there, the owning thread may delete or truncate the log. The

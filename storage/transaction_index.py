@@ -35,12 +35,12 @@ class AbortedTransaction(NamedTuple):
 
     @property
     def decided_up_to(self) -> int:
-        """An offset that tells a search of the transaction index when it can stop. Every transaction that began below
-        this offset had ended by the time of this entry's abort marker. So no later entry can begin below this offset.
+        """An offset that tells a search of the transaction index when it can stop. Later index entries describe only
+        transactions that began at or after this offset.
 
-        Normally this is the entry's last stable offset. But an Apache Kafka follower can store a value that is too
-        high. That happens when the follower appends several transactions from one producer at once. So the value is
-        capped at the offset after the abort marker.
+        Normally the result is this entry's `last_stable_offset`. But an Apache Kafka follower can store a
+        `last_stable_offset` that is too high. That happens when the follower appends several transactions from one
+        producer at once. So the result is capped at the offset after this entry's abort marker.
         """
         return min(self.last_stable_offset, self.last_offset + 1)
 

@@ -109,9 +109,9 @@ class Executor:
     def remove_throttles(self, topics: Collection[str] | None = None) -> None:
         """Removes the throttles that no running move needs, including any left by an earlier run of the command.
 
-        A throttle consists of rates on the brokers, and lists of throttled replicas on the topics. The rates of a
-        broker that is down stay until a later run. That is harmless, because the lists are removed, and a rate applies
-        only to listed replicas.
+        A throttle has two parts: a rate limit in each broker's settings, and a list of throttled replicas in each
+        topic's settings. If a broker is down, its rate limit remains until a later run removes it. The leftover limit
+        is harmless: it applies only to listed replicas, and the lists have been removed.
         """
         client = self._client
         retry(client, lambda: throttle.end(client, reassignments(client), {}, topics))

@@ -25,8 +25,8 @@ class LogDir(NamedTuple):
     is_full: bool = False
     """Whether the directory rejects writes for lack of space.
 
-    A full directory always has negative `free_bytes`. The replicas in such a directory may have fallen behind their
-    leaders. The bytes that they need to catch up are also subtracted from `free_bytes`.
+    A full directory always has negative `free_bytes`. Its replicas may have fallen behind their leaders, and will grow
+    when they catch up. `free_bytes` counts this future growth as space that is already used.
     """
 
     @property

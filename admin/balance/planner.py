@@ -58,9 +58,9 @@ def plan_decommission(layout: Layout, leaving: Collection[int], directory: str |
 
     Partitions marked `is_pinned` do not move.
 
-    Normally only the replicas on the `leaving` brokers move. However, the controller rejects a new replica list that
-    names a cordoned or unregistered broker. So a partition that gets a new replica list also moves off all cordoned and
-    unregistered brokers.
+    Normally only the replicas on the `leaving` brokers move. But an affected partition may also have a replica on a
+    cordoned or unregistered broker. The controller would reject a new replica list that still names such a broker, so
+    the plan moves that replica too.
     """
     layout = cordon(layout, leaving, directory)
     brokers = layout.brokers
@@ -86,9 +86,10 @@ def plan_decommission(layout: Layout, leaving: Collection[int], directory: str |
 def is_in(layout: Layout, broker: int, paths: Mapping[int, str], directory: str | None) -> bool:
     """Whether the replica on `broker` is in the log directory `directory`. True if `directory` is None.
 
-    `paths` describes one partition: it maps each broker id to the directory of that broker's replica. Brokers do not
-    report the replicas in offline directories. So if `paths` lacks `broker` and `directory` is offline, the replica is
-    assumed to be in `directory`.
+    `paths` describes one partition: it maps each broker id to the directory of that broker's replica.
+
+    A broker does not report its replicas in offline directories, so `broker` may be missing from `paths`. In that case,
+    the result is True if `directory` is offline.
     """
     if directory is None or paths.get(broker) == directory:
         return True
@@ -230,9 +231,9 @@ class _Planner:
     def _free_weights(self) -> list[float]:
         """Returns each broker's free bytes, counting the space of its very small replicas as free.
 
-        The planner limits a broker's target size to its capacity, which is used bytes plus free bytes. The used bytes
-        leave out very small replicas (see `NEGLIGIBLE`). If the free bytes left them out too, moving such a replica
-        would seem to change the capacity.
+        The planner limits a broker's target size to the broker's capacity: used bytes plus free bytes. That sum must
+        not change when a replica moves. Very small replicas do not count as used bytes (see `NEGLIGIBLE`), so they must
+        count as free bytes.
         """
         free = {broker: sum(paths.values()) for broker, paths in self._free.items()}
         for partition, weight in enumerate(self._weights):
@@ -402,7 +403,9 @@ class _Planner:
                 )
 
     def _explain(self, partition: int) -> str:
-        """Returns text that explains why each broker without a replica of the partition cannot take one."""
+        """Explains why other brokers cannot take a new replica of the partition. The text has one sentence for each
+        broker that is unusable or lacks disk space.
+        """
         sentences = []
         for broker, each in sorted(self._layout.brokers.items()):
             if broker in self.partitions[partition].replicas or broker in self._replicas[partition]:

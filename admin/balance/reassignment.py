@@ -125,7 +125,7 @@ class _Planner:
     def _move_one(self, source: int, target: int) -> bool:
         """Moves one replica from the broker `source` to the broker `target`. Returns False if none can move.
 
-        It prefers a topic of which `target` has few replicas compared with `source`.
+        Topics with many replicas on `source` and few on `target` are tried first.
         """
         held = self._held[source]
         for topic in sorted(held, key=lambda topic: self._count(target, topic) - len(held[topic])):

@@ -173,8 +173,8 @@ class ReplicaBalancer:
         """Moves up to `most` of the `candidates` from the broker or directory `source` to `target`. Returns how many
         moved.
 
-        It prefers replicas of a size that evens out bytes and replica counts together. For example, if `source` has 6
-        GB and 3 replicas more than `target`, it prefers replicas of about 2 GB.
+        It prefers replicas of a size that evens out bytes and replica counts together. Suppose that `source` exceeds
+        `target` by 6 GB and by 3 replicas. Replicas of about 2 GB are then preferred.
         """
         ideal = (self._excess[source] - self._excess[target]) / max(self._counts[source] - self._counts[target], 1)
         largest = self._allowed_bytes(source, target)

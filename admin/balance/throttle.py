@@ -8,7 +8,7 @@ the brokers that appear in these lists. So a cleanup can use the marked lists to
 When the moves end, a Barnabas controller removes the lists and the rates. This module removes them itself if the
 cluster is Apache Kafka, or if the moves never started. It never touches a user's own throttles.
 
-That cleanup misses two kinds of rates:
+A cleanup that relies on the marked lists cannot find two kinds of rates:
 
 - The rate for moves between log directories, because these moves have no list.
 - The rate of a broker that was down when the lists were removed.

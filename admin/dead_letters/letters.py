@@ -1,13 +1,12 @@
 """Reads the dead letters of a share group, and keeps track of the ones that were replayed (sent to their source again).
 
-The replay progress is stored in a compacted topic, the progress topic. That topic has one record, a `_Progress`, per
-group and partition of the group's dead letter topic. Committed offsets could not store the progress. They expire, and
-they cannot express that only the dead letters from a certain period were replayed.
+Each group stores its replay progress in a compacted topic of its own, the progress topic. For each partition of the
+dead letter topic, the progress topic has one `_Progress` record. Committed offsets could not store the progress. They
+expire, and they cannot express that only the dead letters from a certain period were replayed.
 
-Each group has its own progress topic, whose name begins with the group's name. So a prefix ACL can give an application
-access to its own progress topic and to no other. In release 0.4.0, all groups shared one progress topic, and some users
-still have ACLs only for the shared topic. So the code reads and writes both topics, and skips a topic that the user may
-not access.
+A progress topic's name begins with the group's name. So a prefix ACL can give an application access to its own progress
+topic and to no other. In release 0.4.0, all groups shared one progress topic, and some users still have ACLs only for
+the shared topic. So the code reads and writes both topics, and skips a topic that the user may not access.
 """
 
 from __future__ import annotations
@@ -108,9 +107,9 @@ class _Progress(msgspec.Struct):
     newest_ms: int = -1
     """The highest timestamp among the dead letters that have been read.
 
-    It guards against a truncation of the dead letter topic. After a truncation, a new dead letter can get an offset
-    that `ranges` marks as replayed. That dead letter is newer than `newest_ms`, which shows that it still needs a
-    replay.
+    After the dead letter topic is truncated, new dead letters can reuse offsets that `ranges` marks as replayed. The
+    new dead letters can be recognized by their timestamps, which are above `newest_ms`. They are replayed despite
+    `ranges`.
     """
 
 
@@ -119,7 +118,7 @@ def name_progress_topic(group: str) -> str:
 
     A hash of the group's name is added wherever the topics of two groups could collide:
 
-    - The group's name had to be shortened, or have characters replaced, to fit into a topic name.
+    - The group's name is too long for a topic name, or has characters that a topic name cannot have.
     - The group's name has an underscore. Kafka does not allow both `a_b` and `a.b` as topics.
     - The group's name has an upper-case letter. A case-insensitive file system cannot store both `Orders` and `orders`.
     """

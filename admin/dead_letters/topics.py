@@ -44,9 +44,10 @@ class DeadLetterTopic(msgspec.Struct, kw_only=True):
 
     @property
     def warnings(self) -> list[str]:
-        """The warnings to print when a command configures this dead letter topic.
+        """The warnings to print when a command configures this dead letter topic. They say that dead letters will be
+        lost, or that the topic could not be checked.
 
-        They are not errors, because the topic may still be created later.
+        The command only warns and does not fail, because a missing topic may still be created later.
         """
         if self.refusal is not None:
             return [f"the dead letter topic {self.topic} cannot be checked: {self.refusal}"]

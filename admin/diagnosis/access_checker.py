@@ -44,7 +44,10 @@ Frequent attempts would fill the node's log, and look like a locked-out applicat
 
 @dataclass
 class NodeHistory:
-    """The results of earlier attempts to use one node's client listener and schema registry as an application does."""
+    """The results of the earlier access checks of one node.
+
+    An access check connects to the node's client listener or schema registry in the same way as an application.
+    """
 
     listener_worked_at: Address | None = None
     registry_worked_at: Address | None = None
@@ -181,9 +184,8 @@ class AccessChecker:
     def _is_local(self, broker: Broker) -> bool:
         """Whether the broker runs on this machine.
 
-        The result is True only if the broker's address is local and this machine is a cluster node. On any other
-        machine, a local address must be a tunnel to the broker. The difference matters because a tunnel may not forward
-        all of the broker's ports.
+        A local address is not enough to prove this, because the address may be a tunnel to the broker. So this machine
+        must also be a cluster node. The difference matters because a tunnel may not forward all of the broker's ports.
         """
         return self._is_on_node and is_local_host(broker.host)
 

@@ -1,7 +1,8 @@
-"""Queries all brokers of a snapshot concurrently, each with its own client.
+"""Queries all brokers concurrently, to collect the cluster's state for `barnabas doctor`. Each broker has its own
+client.
 
-A snapshot is collected in parts, such as the log directories or the groups. An error affects only one part on one
-broker.
+The collected state is called a snapshot (snapshot.py). It is collected in parts, such as the log directories or the
+groups. An error affects only one part on one broker.
 
 If a request to a broker times out, the broker may just have a hung disk, which blocks only some requests. So the broker
 is still asked for the remaining parts, but with a short timeout. Requests that any broker can answer go to another

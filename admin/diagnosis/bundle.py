@@ -321,7 +321,10 @@ def _add_log(bundle: Bundle, path: Path) -> None:
 
 
 def _end_of_log(path: Path) -> str:
-    """Returns the end of a log file in any text encoding. Raises ConfigError if it is not text."""
+    """Reads the end of a log file, which may be gzipped, and decodes it. The encoding is detected automatically.
+
+    Raises ConfigError if the file is not text.
+    """
     with path.open("rb") as file:
         if file.read(2) == _GZIP:
             file.seek(0)

@@ -1,9 +1,11 @@
 """Collects a snapshot from a cluster, without changing or evaluating anything.
 
 A snapshot has independent parts, such as the log directories and the groups. An error, an unsupported API or a timeout
-is recorded under the part's name, and the other parts are still collected. The brokers are independent in the same way
-(`broker_clients.py`), and unreachable brokers are skipped. The number of round trips does not grow with the number of
-partitions. The work for each transaction or group is limited.
+is recorded under the part's name, and the other parts are still collected. Likewise, an error on one broker does not
+affect the results from other brokers (`broker_clients.py`). Unreachable brokers are skipped.
+
+The number of round trips does not grow with the number of partitions. The work for each transaction or group is
+limited.
 """
 
 from __future__ import annotations

@@ -35,13 +35,18 @@ class Finding(NamedTuple):
     display.
     """
     remedy: str
-    """The fix, with commands and settings to copy on lines of their own (`remedy.py`)."""
+    """The text that says how to fix the problem. Each command or setting has its own line, so that the user can copy it
+    (`remedy.py`).
+    """
     subject: str = ""
     """The node or other thing that the finding is about. Unlike `text`, it does not change while the problem lasts."""
     group: str | None = None
     """The id of the group that the finding is about, if any."""
     topic: str | None = None
-    """The name of the topic, if the finding says that a topic is less durable than the cluster's default."""
+    """The name of the topic that the finding is about.
+
+    It is set only for one kind of problem: a topic that is less durable than the cluster's default.
+    """
     tracked_as: Kind | None = None
     """The kind under which `doctor --watch` tracks this finding, if it differs from `kind`.
 

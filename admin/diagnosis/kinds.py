@@ -36,7 +36,7 @@ class Area(Enum):
 class Urgency(Enum):
     """The severity of a kind of finding, and whether `doctor --watch` sends an alert for it.
 
-    `doctor --watch` sends alerts for everything except plain notes.
+    `NOTE` is the only urgency that never causes an alert.
     """
 
     CRITICAL = "critical"
@@ -48,9 +48,9 @@ class Urgency(Enum):
     It is not a warning because warnings change the exit code of `doctor`, on which scripts rely.
     """
     NOTE_SENT_AFTER_INIT = "note, sent after `init`"
-    """A note that causes an alert from `doctor --watch`, but only if `barnabas init` has set up the cluster.
+    """A note for which `doctor --watch` sends an alert only if `barnabas init` has set up the cluster.
 
-    Only in such a cluster do the checks set the finding's `topic` field, which triggers the alert.
+    Such a note causes an alert if its `Finding.topic` is set. The checks leave that field unset in all other clusters.
     """
     NOTE = "note"
 

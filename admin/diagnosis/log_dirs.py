@@ -1,4 +1,5 @@
-"""Collects the brokers' log directories and the sizes of partitions, and detects topics that the user may not see.
+"""Collects the brokers' log directories and the sizes of partitions. Also detects topics that the user has no
+permission to describe.
 
 It reads the responses topic by topic. Building a key for each replica, as `client.log_dirs` does, would take several
 times as long in a cluster with many partitions.

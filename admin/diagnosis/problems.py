@@ -69,9 +69,9 @@ def _describe_down_nodes(findings: Sequence[Finding], snapshot: Snapshot) -> Pro
 def _list_last_resorts(findings: Sequence[Finding]) -> list[str]:
     """Returns the findings' advice on what to do if the failed nodes never come back (`Finding.last_resort`).
 
-    Only the most severe findings with such advice are used, because the advice of the others may not work. For example,
-    a warning may advise replacing a node, while a critical finding reports that its partitions are offline. The node
-    cannot be replaced in that state.
+    Among the findings with such advice, only the most severe are used. Advice from a less severe finding may not work.
+    For example, a warning advises replacing node 2, but a critical finding reports that the partitions of node 2 are
+    offline. The node cannot be replaced in that state.
     """
     found = [each for each in findings if each.last_resort]
     return list(dict.fromkeys(each.last_resort for each in found if each.severity is found[0].severity))

@@ -241,7 +241,7 @@ class Broker(Struct):
     """For each part that could not be collected from this broker, the reason."""
     unknown_problems: list[UnknownProblem] = []
     unknown_values: dict[str, str] = {}
-    """The values in the broker's reports that this release does not understand, as a newer broker may send.
+    """The values in the broker's reports that this release does not understand. A newer broker may send such values.
 
     Each key says where in a report the value was found. The value itself is stored as JSON text.
     """
@@ -253,9 +253,8 @@ class Broker(Struct):
     def read_status(self, status: Status[T]) -> T | None:
         """Returns one of the statuses that the broker reported, such as its disk forecast.
 
-        If the broker did not report the status, the result is None. The exception is a status listed in
-        `_STATUS_FIELDS`: such a status has its own field in this class, and the result is then the field's default
-        value.
+        If the broker did not report the status, the result is normally None. But each status in `_STATUS_FIELDS` has
+        its own field in this class. For these statuses, the result is the field's default value instead.
         """
         if status in _STATUS_FIELDS:
             value: T | None = getattr(self, _STATUS_FIELDS[status])

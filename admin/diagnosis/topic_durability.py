@@ -1,4 +1,4 @@
-"""Collects the topic settings that affect durability, in a cluster from `barnabas init`."""
+"""Collects the topic settings that affect durability. Does nothing unless `barnabas init` set up the cluster."""
 
 from __future__ import annotations
 

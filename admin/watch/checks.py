@@ -25,9 +25,9 @@ class Check(NamedTuple):
 
 
 def is_urgent(finding: Finding) -> bool:
-    """Whether a finding needs the operator's action even though it is only a note.
+    """Whether a finding with the lowest severity, NOTE, still needs the operator's action.
 
-    An example is a topic with too few replicas in a cluster from `barnabas init`.
+    An example is the note that a topic is less durable than the cluster's default.
     """
     return _is_sent(finding) and finding.kind is not kinds.NOT_LOOKED_AT
 

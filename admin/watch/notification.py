@@ -46,7 +46,11 @@ class Notification(NamedTuple):
     effect: str = ""
     """A short text on what causes the findings, and what they mean for applications."""
     is_undecided: bool = False
-    """Whether the first check of `doctor --watch` found a problem that is still too recent to be reported."""
+    """Whether this is the start message of `doctor --watch`, and the message leaves out a problem.
+
+    A problem is reported only after it has lasted for a while. Until then, the start message must not claim that the
+    cluster has no problem.
+    """
 
     @property
     def title(self) -> str:

@@ -42,8 +42,8 @@ class Outbox:
     def is_idle(self) -> bool:
         """Whether no message is queued or being delivered.
 
-        The last message that was passed to `send` is retried until it is delivered. So True also means that this
-        message has been delivered.
+        True also means that the latest message from `send` has been delivered, because the outbox never gives up on its
+        latest message.
         """
         with self._changed:
             return not self._is_busy and not self._queue

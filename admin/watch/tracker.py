@@ -185,8 +185,9 @@ def _is_hidden(problem: _Problem, check: Check) -> bool:
     For example, an earlier check found a full disk on broker 2. Now broker 2 is unreachable, so `check` does not find
     the full disk, although it may still be full.
 
-    A broker that the user has excluded with `--ignore` should not keep problems from being resolved. Any other
-    unreachable broker appears in `check.problems`. So if `check.problems` is empty, unreachable brokers hide nothing.
+    An unreachable broker hides nothing if `check.problems` is empty. Being unreachable is itself a problem, so an empty
+    list means that the user has excluded that broker with `--ignore`. An excluded broker should not keep other problems
+    from being resolved.
     """
     if check.gaps is None:
         return problem.gaps is not None

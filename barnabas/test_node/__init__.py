@@ -1,4 +1,4 @@
-"""The broker process behind `barnabas.testing`, which serves users' tests. Start with `node.py`.
+"""The broker process that users run in their own tests, through `barnabas.testing`. Read `node.py` first.
 
 The test's process uses `barnabas/testing` to start the node's process (`main.py`), and controls the node through a
 socket pair. Requests from Kafka clients pass through `faults.py`. Connections to other nodes pass through `links.py`.

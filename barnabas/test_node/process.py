@@ -1,7 +1,8 @@
 """The process of a test node.
 
-Its standard input is one end of a socket pair. That channel carries the configuration, and then a connection for each
-request of the test API. No configuration key, variable or port enables this code.
+The process's standard input is one end of a socket pair, the control channel. The test process first sends the node's
+configuration over that channel. Later it passes a new socket over the channel for each request of the test API. There
+is no other way to reach the test API: no configuration key, variable or port enables it.
 
 The node deletes its files and exits when the channel closes. The node also watches for the exit of the test process,
 because a child of that process could keep the channel open.

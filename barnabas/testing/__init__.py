@@ -7,9 +7,9 @@
 
 With pytest there is no need to import anything: ask for the fixture `kafka`, or `kafka_cluster`.
 
-This folder is installed under two names: as `barnabas.testing` by the whole package, and as `pytest_barnabas` by the
-distribution of that name (`pyproject.toml` here). So its modules import only the standard library, pytest, and each
-other by relative names.
+This folder is installed under two names. In the whole Barnabas package, it is `barnabas.testing`. In the separate
+package pytest-barnabas (see `pyproject.toml` in this folder), it is `pytest_barnabas`. To work under both names, its
+modules use relative imports for each other. Their only other imports are the standard library and pytest.
 """
 
 from importlib import import_module

@@ -83,8 +83,10 @@ class Broker(Helpers):
         self._member.process.resume()
 
     def reset(self) -> None:
-        """Removes all topics, groups, transactions and faults, and applies the `apply` file again, if the broker was
-        given one. Starts the broker if it is not running."""
+        """Removes all topics, groups, transactions and faults. Starts the broker if it is not running.
+
+        If the broker was created with `apply=FILE`, that file is applied again.
+        """
         if self._cluster is None:
             self._was_ended = False
             self.start()
@@ -108,11 +110,11 @@ class Broker(Helpers):
         self.start()
 
     def _end_test(self) -> None:
-        """Makes the broker usable again after a test. A running broker only has its injected faults removed. A broker
-        that is down or paused is reset.
+        """Makes the broker usable again after a test. If the broker is running, this just removes the injected faults.
+        If it is down or paused, this resets it.
 
-        This cannot wait for the reset at the start of the next test, because module- and session-scoped fixtures may
-        use the broker between the tests.
+        The next test starts with a reset anyway, but that is too late. Module- and session-scoped fixtures may use the
+        broker between the tests.
         """
         with suppress(BrokerError, OSError):  # The next reset tries again, and reports it.
             if self._running:

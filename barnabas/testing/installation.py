@@ -38,12 +38,11 @@ These variables would slow the node down, turn its warnings into errors, or put 
 
 @functools.cache
 def defers_to_bundled_copy() -> bool:
-    """Whether this copy of the testing package should use the classes of `barnabas.testing` instead of its own.
+    """Whether this code runs as `pytest_barnabas`, and `barnabas.testing` is installed too.
 
-    The testing package is shipped twice: as `barnabas.testing`, and as the separate distribution `pytest_barnabas`. If
-    both are installed, a test could import `BrokerError` from one copy while pytest has loaded the fixtures of the
-    other. `except BrokerError` would then not catch the errors that the fixtures raise. So this returns True in
-    `pytest_barnabas` if `barnabas.testing` is installed too.
+    Those two packages are copies of the same code. If both are installed, `pytest_barnabas` must use the classes of
+    `barnabas.testing`. Otherwise there would be two `BrokerError` classes, for example. A test could then import one
+    class while the fixtures raise the other, and `except BrokerError` would miss the error.
     """
     package = None if _IS_BUNDLED else _package_folder("barnabas")
     if package is None or not (package / "testing").is_dir():

@@ -62,9 +62,10 @@ class Topics:
 
 @dataclass
 class Leaders:
-    """Requests the leader epoch and the leader of each partition of a topic. The leader is -1 if there is none.
+    """Requests the (leader epoch, leader id) of each partition of a topic. The id is -1 if there is no leader.
 
-    A missing topic is created if `creates` is set, and otherwise gives an empty result.
+    If the topic does not exist and `creates` is set, the node creates the topic first. Without `creates`, the result
+    for such a topic is empty.
     """
 
     topic: str
@@ -168,8 +169,8 @@ class Encode:
 class Committed(LeaderRequest):
     """Requests a group's committed offsets, as (topic, partition, offset) tuples.
 
-    The node searches the partitions of `__consumer_offsets` that the request names. The result is empty if the group is
-    in none of them.
+    `partitions` names partitions of `__consumer_offsets`. If a different partition stores the group's offsets, the
+    result is empty.
     """
 
     group: str

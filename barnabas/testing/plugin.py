@@ -47,8 +47,9 @@ def kafka_apply(pytestconfig: pytest.Config) -> Path | None:
 def kafka_broker(
     kafka_config: Mapping[str, str], kafka_apply: Path | None, request: pytest.FixtureRequest
 ) -> Iterator[Broker]:
-    """The broker that the `kafka` fixture uses, for use in session-scoped fixtures. Each test that uses `kafka` resets
-    the broker.
+    """A session-scoped Kafka broker. Use it in your own session-scoped fixtures, which cannot depend on `kafka`.
+
+    The `kafka` fixture provides this same broker, and resets it for each test.
     """
     from . import Broker
 

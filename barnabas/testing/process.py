@@ -5,9 +5,9 @@ this project's packages, with names such as `config`, cannot collide with the us
 over an inherited socket pair (`channel.py`). When the test process's end of the pair closes for any reason, the node
 removes its files and exits.
 
-The node has its own process group, so that Ctrl-C reaches only the tests. But it stays in the session of the test
-process. This matters if the test process dies while the node is paused: the node's process group becomes orphaned, and
-the kernel sends it SIGCONT. The node can then exit.
+The node has its own process group, so that Ctrl-C reaches only the tests. But the node stays in the Unix session of the
+test process, so that a paused node cannot be left behind. When the test process dies, the kernel regards the node's
+process group as orphaned, and resumes the paused node with SIGCONT. The node can then exit.
 
 Forked children of the test process can query, pause and kill the node. But pytest also tears down fixtures in these
 children, which must not stop the shared node. So a teardown stops the node only in the process that started it.

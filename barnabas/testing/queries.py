@@ -104,8 +104,10 @@ class Queries:
             ends = self._ends(topic)
 
     def _await_markers(self, topic: str) -> None:
-        """Waits until committed transactions have their markers in the topic. A commit returns before its markers are
-        written, and until then its records look like those of an open transaction.
+        """Waits until committed transactions have their markers in the topic.
+
+        A producer's commit call returns before the markers are written. Until they are written, the transaction still
+        looks open in the topic.
         """
 
         def committing() -> set[str]:

@@ -11,7 +11,7 @@ ranges, and one object in the store holds ranges of many partitions. Read `coord
     planning.py       decides which offsets to upload; batches.py leaves out damaged ones
     maintenance.py    picks ranges that must be uploaded again (rewriting.py): damaged ranges, small and scattered
                       ranges (consolidation.py), and ranges that share an object with deleted records (erasure.py)
-    choices.py        tells whether the backup has the records of the replica chosen after a divergence
+    choices.py        after replicas have diverged, checks that the backup has the chosen replica's records
     checker.py        compares the store with the latest point (check_jobs.py), and starts repairs
     writer.py         appends points, once ownership.py has found that the backup is this cluster's
     expiry.py         deletes old points, even if the store is full

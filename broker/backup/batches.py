@@ -19,7 +19,10 @@ class CheckedBatches(NamedTuple):
     """The concatenated batches of the offset range that passed the check."""
     gaps: list[Gap]
     has_all_records: bool
-    """Whether every offset in the range has a record, apart from the offsets of damaged batches (the gaps)."""
+    """Whether every offset outside `gaps` has a record. Compaction, for example, leaves offsets without a record.
+
+    The value is also False if any batch has an old message format.
+    """
 
 
 def check_batches(parts: Iterable[Buffer], start_offset: int, end_offset: int) -> CheckedBatches:

@@ -2,17 +2,17 @@
 
 The jobs run in the node's I/O process.
 
-One check makes these requests to the store:
+One check makes these requests to the backup store:
 
-- up to 123 reads for points and metadata;
-- about 64 reads of data;
-- one listing for every 1,000 points, and one for every 1,000 data objects.
+- up to 123 reads of backup points and cluster metadata;
+- about 64 reads of data objects, which hold the backed-up records;
+- one listing for every 1,000 backup points, and one for every 1,000 data objects.
 
 With tiered topics, a check also reads the backup of `__remote_log_metadata`, and makes about 100 reads of remote
 segments. It needs one more listing for every 1,000 objects in the tiered store.
 
-For example, one busy node with 17,000 points and as many objects runs 4,320 checks in 30 days. They make at most 0.8
-million reads and 160,000 listings.
+For example, a busy node has 17,000 backup points and 17,000 data objects. In 30 days it runs 4,320 checks, which make
+at most 0.8 million reads and 160,000 listings.
 """
 
 from __future__ import annotations
@@ -216,8 +216,8 @@ def check_remote_segments(
     - a description of the first problem that would make a restore fail, or an empty string;
     - the ids of the missing or damaged segments. Segments that are no longer needed, because another segment has
       replaced them, come last;
-    - a `ReadUsage` with two estimates: the bytes of segment indexes that this check has read, and the total size of all
-      segments' indexes.
+    - a `ReadUsage` that says how many bytes of segment indexes this check has read, and how many are stored in total.
+      Both numbers are estimated from the segments' sizes.
     """
     backups, events = pickle.loads(tiered_logs)
     state = RemoteLogState()

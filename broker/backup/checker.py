@@ -161,9 +161,8 @@ class Checker:
     async def check_final_point(self, header: PointHeader) -> None:
         """Checks that the backup point written at shutdown can be restored. Raises StoreError.
 
-        To keep the shutdown short, this check downloads few data objects. If an earlier check found damaged objects,
-        this check downloads them to see whether the damage remains. A random sample of other objects is downloaded only
-        if the previous check failed.
+        To keep the shutdown short, this check normally downloads only the data objects that are known to be damaged. If
+        the previous check failed, this check also downloads a random sample of the other objects.
         """
         self._take(*await self._check(header, self._seed if self.result.failure else None))
 

@@ -7,15 +7,15 @@ diverged replicas can have the same epochs.
 So the brokers store each *choice*: the partition, and the leader epoch in which the chosen replica became leader. They
 send their choices to the backup coordinator, along with their log positions.
 
-For each partition, the backup stores the epoch of the last choice that it reflects (`chosen_epoch`). Suppose that
-`chosen_epoch` is 3, and a broker reports a choice with epoch 7. The whole partition is then uploaded again, by a leader
-with epoch 7 or higher.
+For each partition, the backup stores `chosen_epoch`: the epoch of the last choice that the backup has applied. Suppose
+that `chosen_epoch` is 3, and a broker reports a choice with epoch 7. To apply this choice, a leader with epoch 7 or
+higher uploads the whole partition again.
 
 A rejected replica may become leader again before its log has been replaced. In that case the choice is made again, with
 a higher epoch.
 
 A broker reports the backup as "ok" only after the backup coordinator has confirmed every choice that the broker knows.
-A confirmation means that the backup reflects the choice. A backup coordinator from a release that ignores choices
+A confirmation means that the backup has applied the choice. A backup coordinator from a release that ignores choices
 confirms none. This module does no I/O.
 """
 
@@ -28,11 +28,11 @@ from storage.backup.state import BackupState
 
 
 def list_backed_up(choices: Choices, latest: BackupState | None) -> Choices:
-    """Returns, for each partition in `choices`, the last choice that the backup reflects.
+    """Returns the backup's own `Choice` for each partition in `choices`.
 
-    A `Choice` says which replica's records were kept after a partition's replicas diverged. A returned choice has the
-    leader epoch -1 if the backup reflects no choice for that partition. Partitions that are not in the backup are left
-    out.
+    A `Choice` says which replica's records were kept after a partition's replicas diverged. For each partition, the
+    backup stores the leader epoch of the last choice that it has applied. That epoch is -1 if the backup has applied no
+    choice. Partitions that are not in the backup are left out.
     """
     known = {} if latest is None else latest.partitions
     return tuple(Choice(*each.key, known[each.key].chosen_epoch) for each in choices if each.key in known)
@@ -54,9 +54,9 @@ def describe_pending(choices: Choices, backed_up: Choices, topics: TopicsImage) 
 
 
 class PendingChoices:
-    """Caches the last result of `describe_pending`.
+    """Caches the last text that `describe_pending` has returned.
 
-    That text is part of the backup's status, and tiered storage reads the status once for every partition.
+    The text is needed often: it is part of the backup's status, which tiered storage reads once for every partition.
     """
 
     def __init__(self) -> None:

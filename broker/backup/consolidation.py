@@ -4,15 +4,16 @@ Each backup point adds a small range for every active partition, and stores thes
 time, that causes two problems. A restore needs one request for each of the many ranges. And a single long-lived range
 keeps its whole object from expiring. Consolidation does two things about it:
 
-- It merges adjacent small ranges of a partition. A merged range is merged again only once the newer ranges add up to
-  half its size. So ranges grow geometrically, and each byte is uploaded only a logarithmic number of times.
+- It merges adjacent small ranges of a partition. A range is merged with the newer ranges once they add up to half its
+  size. For example, a range of 1 MB waits for 0.5 MB of newer ranges. So ranges grow geometrically, and each byte is
+  uploaded only a logarithmic number of times.
 - It moves ranges out of two kinds of objects: mostly unused ones, and tiny ones that hold few ranges.
 
 This module does no I/O.
 
-With consolidation, the backup has about one range for every 6 MB of records, and up to 120 ranges per partition. In a
-simulation with sizes instead of real records, 1,000 partitions received 20 MB/s in total for a day. The backup then
-held 1,728 GB in 385,000 ranges, and had uploaded 3,530 GB.
+With consolidation, the backup has about one range for every 6 MB of records. In addition, it has at most 120 ranges per
+partition. In a simulation with sizes instead of real records, 1,000 partitions received 20 MB/s in total for a day. The
+backup then held 1,728 GB in 385,000 ranges, and had uploaded 3,530 GB.
 """
 
 from __future__ import annotations
@@ -31,9 +32,10 @@ TINY_OBJECT_BYTES: Final = 1 << 20
 MANY_RANGES: Final = 32
 """A tiny object in the backup store is left alone if at least this many of its offset ranges are still in use.
 
-Consolidation normally uploads the ranges of tiny objects again, to combine them into larger objects. But when file
-descriptors are scarce, one upload reads only about `MANY_RANGES` segment files. With small logs, uploading that many
-ranges again would only produce another tiny object. Every consolidation pass would repeat the useless upload.
+Consolidation normally uploads the ranges of tiny objects again, to combine them into larger objects. But a broker that
+is short of file descriptors puts data from only about 32 segment files into one object (`SCARCE_FILES_MAX` in
+`uploader.py`). If these files are small, the new object would be tiny too. Every consolidation pass would then upload
+the same ranges again, and gain nothing.
 """
 BYTES_PER_POINT: Final = OBJECT_BYTES_MAX
 BYTES_PER_NEW_BYTE: Final = 2
@@ -54,8 +56,10 @@ def begin_consolidation(
     """Prepares a pass over the backup that uploads some offset ranges again, to get fewer and larger files (objects) in
     the object store.
 
-    The pass joins small adjacent ranges. It also moves ranges out of objects that are tiny or mostly unused. This
-    generator yields to allow time slicing, and returns the pass.
+    The pass joins small adjacent ranges. It also moves ranges out of objects that are tiny or mostly unused.
+
+    This function is a generator, so that the caller can let other tasks run at each `yield`. The pass is the
+    generator's return value.
     """
     live: Counter[str] = Counter()
     counts: Counter[str] = Counter()

@@ -65,7 +65,10 @@ class BackupContext:
 
     @property
     def poll_period_s(self) -> float:
-        """How often an idle cluster checks whether another writer has changed the backup store, in seconds."""
+        """How often the backup store is polled, in seconds.
+
+        For example, an idle cluster polls the store to notice backup points that another broker or cluster has written.
+        """
         return min(12 * self.interval_s, 60.0)
 
     def report_settings(self) -> dict[str, str | None]:

@@ -2,8 +2,8 @@
 with the lowest id.
 
 1. Poll: the coordinator asks all brokers whether a log has changed. If the logs and the metadata are unchanged, it
-   makes no point. It then only checks occasionally whether a restored cluster has taken over the backup, or the store
-   has been replaced.
+   makes no point. While idle, it occasionally checks that the store has not been replaced, and that no restored cluster
+   has taken over the backup.
 2. Cut: all brokers briefly stop their high watermarks from advancing, and report those offsets to the coordinator
    (participant.py). A reported offset is called the log's *position*.
 3. The coordinator brings its metadata up to date. It discards a position if the partition's leader epoch has changed
@@ -55,8 +55,10 @@ from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
 from storage.backup.points import BrokerSettings, PartitionBackup, PartitionKey
 
 PAUSE_MS: Final = 50
-"""The initial limit on how long brokers stop their high watermarks from advancing. They do that so that a backup point
-gets consistent offsets. The limit doubles if brokers respond too slowly.
+"""The initial time limit for the pause before a backup point.
+
+During the pause, brokers keep their high watermarks from advancing, so that the point gets consistent offsets. The
+limit doubles if brokers respond too slowly.
 """
 STALE_INTERVALS: Final = 2
 """How many backup intervals to wait for partitions whose leader has not reported a log position. After that, an
@@ -70,11 +72,10 @@ class Cut(NamedTuple):
 
 
 class _Basis(NamedTuple):
-    """Two objects that the backup coordinator remembers after it has written a backup point.
+    """The backup coordinator's state at the time of its last backup point.
 
-    `draft` is the object in which the coordinator builds its points, and `topics` is the topic metadata. If neither
-    object has been replaced by the time of the next point, the coordinator processes only the partitions that have
-    changed.
+    `draft` is the `Draft` in which the coordinator builds its points, and `topics` is the topic metadata. If both are
+    still the same instances at the next point, the coordinator processes only the partitions that have changed.
     """
 
     draft: Draft
@@ -110,13 +111,14 @@ class Coordinator:
         partitions whose leaders reported no valid log position."""
         self._choices: Choices = ()
         self.backed_up_choices: Choices | None = None
-        """The replica choices that the latest backup point reflects. None until the brokers have been polled.
+        """For each partition whose replicas have diverged, the last `Choice` that the backup has applied. None until
+        the brokers have been polled.
 
-        When a partition's replicas have diverged, one replica is chosen and the others are rejected (see choices.py).
+        A `Choice` records which of the diverged replicas was kept (see choices.py).
         """
         self.rejected = ""
-        """A description of the partitions whose replicas had diverged, and whose chosen replica may not be backed up
-        yet.
+        """A status text that describes the partitions for which the backup may still hold a rejected replica's records
+        (see choices.py). Empty if there are none.
         """
         self.has_succeeded = False
         self._last_cut_s: float | None = None

@@ -27,7 +27,7 @@ class CutPositions:
         self.leaders: dict[PartitionKey, int] = {}
         self.others: list[PartitionKey] = []
         self.stale: list[PartitionKey] = []
-        """The partitions without a valid log position. The backup may lack their newest records."""
+        """The partitions that have no valid log position, and whose newest records may be missing from the backup."""
 
     def receive(self, replies: Mapping[int, Reply]) -> Generator[None, None, set[PartitionKey]]:
         """Stores the log positions that the brokers have reported, and returns the partitions whose reported position
@@ -59,7 +59,8 @@ class CutPositions:
 
         - `valid` has the valid positions.
         - `others` lists the partitions without a valid position.
-        - `stale` lists those of `others` that may have records which the backup lacks.
+        - `stale` lists the partitions in `others` whose newest records may be missing from the backup. It omits new
+          partitions that have no log yet, and partitions whose last leader uploaded the whole log at shutdown.
         """
         reported = self._reported
         self.valid, self.leaders, self.others, self.stale = {}, {}, [], []

@@ -37,10 +37,11 @@ class Draft:
         self.lost_keys: set[str] = set()
         """The keys of objects that are lost from the store, so that the new backup point must not refer to them."""
         self._damaged_logs: dict[PartitionKey, int] = {} if previous is None else previous._damaged_logs
-        """The compacted logs in which an upload has found damaged batches, each with the leader epoch of that upload.
+        """The compacted logs that have damaged batches on disk. Each value is the leader epoch in which an upload found
+        the damage.
 
-        The backup still has intact copies of these batches. To keep the copies, the whole log is not uploaded again
-        until the partition has a new leader epoch.
+        The backup still has intact copies of these batches, and a new upload of the whole log would replace those
+        copies. So routine uploads of the whole log are skipped until the partition has a new leader epoch.
         """
         self._changed: set[PartitionKey] = set()
         """The partitions whose backup has changed in this draft. All other partitions are the same as in the latest
@@ -51,8 +52,8 @@ class Draft:
     def list_unsettled(self) -> set[PartitionKey]:
         """Returns the partitions that may need an upload even if their log position has not changed.
 
-        These are the partitions whose entry has changed in this draft or in the previous draft. Every other partition
-        needed no upload last time, and still needs none if its log position is the same.
+        A partition is included if its backup was changed for this backup point or for the previous point. Any other
+        partition needed no upload last time, so it needs one only after its log position changes.
         """
         return self._changed | self._changed_before
 

@@ -7,11 +7,11 @@ deleted record can be in two places:
 - inside an offset range that the backup still needs for its other records;
 - in a part of an object that the backup no longer refers to.
 
-The backup does not record what such unused parts contain. For example, consolidation uploads a range again, and forgets
-the old copy. So there is no list of all the objects that hold a given record. But a record is always copied from an
-older object to a newer object. Every forgotten copy is therefore older than the copy that the backup uses. This module
-tracks the newest object that may hold a deleted record, and assumes that all older objects may hold deleted records
-too.
+The backup does not record what such unused parts contain. For example, small ranges are merged by uploading them again,
+and the backup then forgets the old copies. So there is no list of all the objects that hold a given record.
+
+But the backup always uses the newest copy of a record, so any forgotten copy is in an older object. This module tracks
+the newest object that may hold a deleted record. It assumes that all older objects may hold deleted records too.
 
 Objects are rewritten at most once per retention window, and the old objects expire a window later. So deleted records
 leave the store within two windows, plus the time of the rewrite. If the log start offset lies inside a batch, that
@@ -40,12 +40,13 @@ class Erasure:
         self.deleted_through = 0
         """The number of the newest backup object that may hold deleted records, or 0 if there is none.
 
-        An erasure pass, which rewrites objects to get deleted records out of the store, resets this to 0 when it
-        begins. So the value covers only the records deleted since then.
+        An erasure pass rewrites objects to remove deleted records from the store. When a pass begins, this number is
+        copied to `in_progress` and reset to 0. From then on, this number tracks only later deletions.
         """
         self.in_progress = 0
-        """The number of the newest backup object that the running erasure pass covers: the value of `deleted_through`
-        when the pass began. 0 if no pass is running.
+        """The running erasure pass covers the backup objects up to this object number. 0 if no pass is running.
+
+        This is the value that `deleted_through` had when the pass began.
         """
         self.erased_ms = 0
         """The start time of the last completed erasure pass. Such a pass rewrites backup objects to remove deleted

@@ -3,13 +3,13 @@
 Expiry has two steps. First, a new point records which points have expired. Writing it also proves that this cluster
 still owns the backup. Then the objects are deleted.
 
-A full store needs other ways (`expire_in_full_store`):
+If the store is full, the new point does not fit. `expire_in_full_store` handles that case:
 
-- There is no room for a point with new records. So the expiry is recorded in a copy of the latest point, which needs no
-  new data objects.
-- If even that copy does not fit, the objects are deleted first. A listing of the store must then confirm that the
-  newest point is still this cluster's. `backup verify` reports the deleted objects as missing until a point has
-  recorded the expiry.
+- A normal point also backs up the newest records, which need space. So the function instead writes a copy of the latest
+  point, changed only to record the expiry.
+- If even that copy does not fit, the function deletes the expired objects first. Before deleting, it lists the store to
+  confirm that the newest point still belongs to this cluster. `backup verify` reports the deleted objects as missing
+  until a point has recorded the expiry.
 """
 
 from __future__ import annotations
@@ -36,7 +36,9 @@ class Expiry:
         self._clock = context.environment.clock
         self._started_s = self._clock.monotonic()
         self.found_ms = math.inf
-        """The timestamp of the latest backup point that existed when this broker became the backup coordinator."""
+        """The timestamp of the newest backup point that this broker found in the store when it became the backup
+        coordinator. Infinite if it has found none.
+        """
         self.due_s = self._started_s + context.expiry_period_s
         self.extra_due_s = math.inf
         self._room_due_s = 0.0
@@ -55,9 +57,11 @@ class Expiry:
     def _window_start_ms(self) -> int:
         """Returns the start time of the backup's retention window. Older backup points may expire.
 
-        The window ends at the current time. If the wall clock were ahead, points would expire too early. So for a while
-        after startup, the broker's downtime is not counted. The current time is then taken to be at most `found_ms`
-        plus the time since startup. `found_ms` is the timestamp of the newest point that was already in the store.
+        The window ends at the current time. A broker may start with its wall clock wrongly set ahead, and would then
+        expire points too early. So a new backup coordinator distrusts the wall clock for a while.
+
+        During that period, the current time is capped at `found_ms` plus the coordinator's running time. `found_ms` is
+        the timestamp of the newest point that the coordinator found in the store.
         """
         context, running_s = self._context, self._clock.monotonic() - self._started_s
         now_ms = min(context.point_clock.wall_ms(), context.replicas.retention_clock.wall_ms())
@@ -66,8 +70,9 @@ class Expiry:
         return now_ms - context.config.barnabas_backup_window_ms
 
     async def plan(self) -> None:
-        """Finds the backup points that are older than the retention window, and marks them for expiry in the next
-        backup point. Raises StoreError.
+        """Finds the backup points that are older than the retention window. Raises StoreError.
+
+        Nothing is deleted yet. The next backup point will record that these old points have expired.
         """
         writer, now_s = self._writer, self._clock.monotonic()
         if writer.latest is not None and (self._deletion is None or self._deletion.done()):
@@ -97,8 +102,10 @@ class Expiry:
         self.needs_room |= self._clock.monotonic() >= self._room_due_s
 
     async def make_room(self, latest: PointHeader) -> None:
-        """Deletes expired backup points from a backup store that is full. Raises StoreFullError if there is not even
-        room to record the expiry.
+        """Frees space in a full backup store by deleting expired backup points.
+
+        The expiry must itself be recorded in a new backup point. Raises StoreFullError if that point does not fit in
+        the store.
         """
         await self._delete(latest, is_store_full=True)
         self.needs_room, self._room_due_s = False, self._clock.monotonic() + self._context.poll_period_s

@@ -5,15 +5,16 @@ a point on its own:
 
 - If no other broker has taken over a partition, this broker uploads the log up to its end, and marks the partition as
   *final*.
-- If another broker has taken over, this broker still uploads the committed records. The new leader may be stopping too,
-  and may never learn of its election.
+- If another broker is the new leader, this broker still uploads the committed records. It cannot rely on the new
+  leader, which may stop before it learns that it was elected.
 
 Such a point is not a consistent snapshot across brokers. So every partition that is not final is marked as *stale*: its
 backup may lack the latest records. When the last broker stops, all partitions are normally final. Nothing is missing
 then, and the point is marked as a clean stop. A single-node cluster needs only one point for a clean stop.
 
-After a clean stop, the operator may discard the disks and rely on the backup, and no coordinator is left to check it.
-So the broker that writes the last point also checks that point. It repairs the backup as far as its own logs allow.
+After a clean stop, the operator may discard the disks and rely on the backup alone. But the backup coordinator, which
+normally checks the backup, has stopped too. So the broker that writes the last point also checks that point. It repairs
+the backup as far as its own logs allow.
 """
 
 from __future__ import annotations
@@ -44,14 +45,15 @@ RETRY_S: Final = 0.1
 REPAIRS_MAX: Final = 2
 """The maximum number of times that a stopping broker repairs the backup and checks it again.
 
-Two rounds may be needed, because a damaged backup point can hide the loss of data objects. A check finds that loss only
-after the point has been repaired.
+Two rounds may be needed. If a backup point is damaged, a check may not notice that data objects are missing too. The
+first round then repairs the point, and the second round repairs the data objects.
 """
 
 
 async def finish_backup(context: BackupContext, writer: PointWriter, uploader: Uploader, known: CheckResult) -> Verdict:
-    """Writes this broker's last backup point at shutdown, checks it, and repairs it if necessary. Returns the backup's
-    state and the reason for that state.
+    """Writes this broker's last backup point at shutdown, checks it, and repairs it if necessary.
+
+    Returns the backup's health as (state, explanation). The state is, for example, OK or DAMAGED.
     """
     maintenance = Maintenance(writer.erasure)
     checker = Checker(context, writer, maintenance, known)

@@ -209,12 +209,12 @@ def read_time(store: ObjectStore, number: int, latest: PointHeader) -> int:
 
 
 def read_state(store: ObjectStore, header: PointHeader) -> tuple[bytes, str]:
-    """Reads the backup's state (its partitions and their offset ranges) at the backup point `header`.
+    """Reads the backup's state (its partitions and their offset ranges) at the backup point that `header` describes.
 
-    Returns the encoded state, and a description of any damage. The state has the encoding of a full backup point,
-    because that is much faster than pickling.
+    Returns the encoded state, and a description of any damage. The state must be sent to another process, and pickling
+    it would be slow. So it is encoded in the format of a full backup point; read it with `decode_point`.
 
-    If the point `header` is damaged, this returns the state of an earlier point instead. The caller may use that older
+    If the requested point is damaged, this returns the state of an earlier point instead. The caller may use that older
     state only to build the next point.
     """
     try:
@@ -224,10 +224,10 @@ def read_state(store: ObjectStore, header: PointHeader) -> tuple[bytes, str]:
 
 
 def _state_before_damage(chain: Chain, latest: PointHeader) -> BackupState:
-    """Returns the partitions and offset ranges to build the next backup point on, when the latest point is damaged.
+    """Returns a substitute for the backup's state, for use when the latest backup point is damaged.
 
-    The ranges are taken from an earlier full (non-incremental) point, so that their records need not be uploaded again.
-    If no full point is readable, the result has no partitions.
+    The next point is built on this state. Its partitions and offset ranges come from an earlier full (non-incremental)
+    point, so that their records need not be uploaded again. If no full point is readable, the result has no partitions.
     """
     numbers = range(latest.base, max(latest.oldest, latest.generation_start) - 1, -1)
     if (point := _first_full_point(chain, numbers)) is None:
@@ -246,17 +246,22 @@ def _first_full_point(chain: Chain, numbers: Sequence[int]) -> Point | None:
 
 
 def oldest_after_loss(store: ObjectStore, latest: PointHeader) -> PointHeader | None:
-    """Returns the oldest backup point that can still be restored, if older points have disappeared; otherwise None."""
+    """Finds the new oldest backup point, if the point `latest.oldest` has disappeared from the store.
+
+    Returns the header of the oldest full point that is still readable. Returns None if `latest.oldest` still exists, or
+    if no full point is readable.
+    """
     present = sorted(each for each in Chain(store).numbers() if latest.oldest <= each <= latest.base)
     point = None if latest.oldest in present else _first_full_point(Chain(store), present)
     return None if point is None else point.header
 
 
 def compare_with_restored(store: ObjectStore, latest: PointHeader) -> tuple[PointHeader, set[Uuid]] | None:
-    """Finds the topics that a restored cluster has written to since its automatic restore from this backup.
+    """Finds the topics that have changed since a node automatically restored itself from this backup.
 
-    Returns the header of the backup point that was restored, and the ids of those topics. Returns None if the last
-    restore was not automatic, or if the restored point has expired.
+    Compares the end offsets in two backup points: the point that was restored, and `latest`. Returns the header of the
+    restored point, and the ids of the changed topics. Returns None if the last restore was not automatic, or if the
+    restored point has expired.
     """
     chain, number = Chain(store), latest.generation_start - 1
     if number < latest.oldest or not chain.point(number + 1).header.is_automatic_restore:
@@ -322,10 +327,11 @@ def _delete(store: ObjectStore, backup_id: Uuid, numbers: range, live: set[str])
 
 
 def expire_in_full_store(store: ObjectStore, backup_id: Uuid, latest: PointHeader, since_ms: int) -> int:
-    """Expires old backup points when the store is full, and returns the number of deleted objects.
+    """Expires old backup points when the store has run out of space. Returns the number of deleted objects.
 
-    An expiry must be recorded in a new backup point. Normally a new point also adds the newest records, but a full
-    store has no room for them. So this function writes a copy of the latest point, which needs no new data objects.
+    Each point names the oldest point to keep, so expiring old points requires writing a new point. Normally a new point
+    also adds the newest records, but the store has no room for them. So this function writes a copy of the latest
+    point, which needs no new data objects.
     """
     chain, number = Chain(store), latest.number + 1
     is_only_one_needed = latest.is_complete and latest.time_ms <= since_ms and latest.oldest < latest.number

@@ -36,16 +36,17 @@ class Piece(NamedTuple):
 
 
 class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
-    """A log's offsets and list of segments at a cut, the instant that a backup point captures.
+    """A log's offsets and list of segments at the instant that a backup point captures. This instant is called the
+    *cut*.
 
     The records are uploaded some time after the cut, and compaction may run in between. Suppose that a key has one
     record before the cut, and a newer record after the cut. Compaction removes the older record, and the backup point
     excludes the newer record. The key would be missing from the backup point. To prevent that, the snapshot keeps the
     segments as they were at the cut.
 
-    All snapshots of a cut are taken in a single loop iteration, so the constructor `of` has to be fast, and only copies
-    references. A snapshot is reused for later cuts while all its fields still match the log (position_table.py). The
-    result of the method `position` must therefore depend only on these fields.
+    All snapshots of a cut are taken in one iteration of the event loop. So `LogSnapshot.of` has to be fast, and only
+    copies references. A snapshot is reused for later cuts while all its fields still match the log (position_table.py).
+    The result of the method `position` must therefore depend only on these fields.
     """
 
     replica: Replica
@@ -61,8 +62,8 @@ class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
     log_end_offset: int
     """The log end offset when the snapshot was taken.
 
-    This field also reveals whether the log's last segment has grown. If the log still has this end offset and has not
-    been truncated, that segment's size is unchanged. So the snapshot needs no field for the size.
+    A snapshot is reused only while its fields match the log, and must not be reused after the last segment has grown.
+    Every append changes the log end offset, so comparing this field detects the growth.
     """
 
     @classmethod

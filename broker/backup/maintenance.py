@@ -30,10 +30,9 @@ logger = logging.getLogger(__name__)
 
 
 class Maintenance:
-    """Runs the passes that re-upload parts of the backup.
+    """Re-uploads parts of the backup in order to repair damage, merge small offset ranges, and erase deleted records.
 
-    The passes repair damage, merge small offset ranges, and erase deleted records. Long methods are generators, to
-    allow time slicing.
+    Methods that take long are generators, so that the caller can run them in time slices.
     """
 
     def __init__(self, erasure: Erasure) -> None:

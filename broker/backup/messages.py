@@ -19,7 +19,7 @@ from storage.remote.errors import StoreFullError
 
 
 class Position(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A partition's log offsets at the instant that a backup point captures, as its leader reports them."""
+    """A partition's log offsets at the time of a backup point, as the partition's leader reports them."""
 
     key: PartitionKey
     leader_epoch: int
@@ -84,7 +84,10 @@ class Outcome(enum.IntEnum):
     COMPACTED = 2
     """The upload is unusable, because compaction has removed records from the requested offset range.
 
-    This outcome occurs only if `Span.needs_all_records` is set, or if the range has become smaller than `Span.size`.
+    This outcome occurs in only two cases:
+
+    - `Span.needs_all_records` is set.
+    - The offset range now holds fewer bytes than expected (`Span.size`).
     """
 
 

@@ -16,9 +16,11 @@ instead:
 
 - The broker has the record's offset, epoch and timestamp in a file. It saves them whenever it writes a point.
 - Another broker of this cluster has the record.
-- A broker process of this cluster has been running since the point was written.
+- One of this cluster's running broker processes is listed in the point. Each point lists the incarnation ids of the
+  brokers, and the brokers of a copy have different incarnation ids.
 
-The owner also writes a new point as soon as it deletes that record from its metadata log.
+When the owner deletes the latest point's record from its metadata log, it also writes a new point at once. The new
+point refers to a newer record.
 
 A takeover can happen by accident. A node that starts while its disk is not mounted restores itself from the backup, and
 so takes the backup over. Later, the node starts with its real disk again. It takes the backup back automatically if
@@ -62,8 +64,9 @@ class OtherClusterError(FencedError):
 class UnprovenOwnerError(FencedError):
     """This cluster cannot prove that it owns the backup.
 
-    The proof is the metadata record that the latest backup point names, and no reachable broker has that record. A
-    broker that starts later may have the record, so the error can be temporary.
+    Each backup point refers to one record of the metadata log. A cluster proves its ownership by having the record of
+    the latest point. This error means that no reachable broker has that record. The error can be temporary, because a
+    stopped broker may have the record.
     """
 
     def __init__(self, message: str, point: PointHeader) -> None:
@@ -87,8 +90,8 @@ def generation_of(image: MetadataImage, cluster_id: str) -> str:
 async def check_ownership(latest: PointHeader, context: BackupContext, brokers: Brokers) -> None:
     """Checks that this cluster may continue the backup, and raises FencedError if not. May raise StoreError.
 
-    `latest` is the newest backup point in the store. This broker's cluster metadata must have been brought up to date
-    since that point was written.
+    `latest` is the newest backup point in the store. The caller must first read `latest`, and then wait until this
+    broker's cluster metadata is up to date.
     """
     try:
         await _check_writer(latest, context, brokers)
@@ -128,11 +131,11 @@ def record_of(point: PointHeader) -> tuple[int, int, int]:
 
 
 async def forget_contradicted_records(context: BackupContext) -> None:
-    """Drops each saved proof of backup ownership that the metadata log contradicts. This runs at each start.
+    """Deletes outdated proofs that this cluster owns its backup. This runs at each start of the broker.
 
-    When this broker writes a backup point, it saves the offset, epoch and timestamp of its latest metadata record as a
-    proof. The metadata log may since have been replaced with an older copy. A proof is dropped if the log has not
-    reached its offset, or has a different record there.
+    Whenever this broker writes a backup point, it saves a proof: the offset, epoch and timestamp of its latest metadata
+    record. Someone may later replace the metadata log with an older copy. A proof is outdated if the metadata log ends
+    before the proof's offset, or has a different record at that offset.
     """
     file = context.known_store
     reached = [each for each in file.store.metadata_records if each[0] <= context.image().offset]
@@ -176,8 +179,9 @@ def generation_to_replace(context: BackupContext) -> str | None:
 
 
 async def _may_take_over(latest: PointHeader, context: BackupContext, brokers: Brokers) -> bool:
-    """Whether this cluster may resume writing to its backup, after a cluster that was restored from the backup has
-    written the point `latest`. Raises StoreError.
+    """Whether this cluster may take its backup back from another cluster. Raises StoreError.
+
+    The other cluster was restored from the backup, and has since written the backup point `latest`.
     """
     if latest.generation == generation_to_replace(context):
         return True
@@ -199,8 +203,12 @@ def adopt(state: BackupState, generation: str) -> BackupState:
     """Adapts a backup `state` that another cluster wrote, so that this cluster can continue the backup. Returns the
     adapted copy.
 
-    This is needed in two cases: this cluster was restored from the backup, or it takes its backup back from a restored
-    cluster. `generation` is the id of the restore that created this cluster.
+    This is needed in two cases:
+
+    - This cluster was restored from the backup.
+    - Another cluster was restored from the backup and wrote to it. Now this cluster, the original, takes over again.
+
+    `generation` is the id of the restore that created this cluster, or the cluster id if there was no restore.
 
     The next backup point must be a full point.
 

@@ -9,8 +9,8 @@ Pausing the high watermarks is enough, because nothing acts on a record before t
 consumer, no transaction marker and no response to acks=all. So nothing in the cut can depend on a record outside the
 cut.
 
-Appends continue during the pause. The pause lasts one round trip, and never waits for the store. It times out after 50
-ms, or after up to 1 s on a slow network, and the cut is then discarded.
+Appends continue during the pause. The pause lasts one round trip, and never waits for the store. If the pause exceeds
+its time limit, the cut is discarded. The limit is normally 50 ms, and grows to at most 1 s on a slow network.
 """
 
 from __future__ import annotations

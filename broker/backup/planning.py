@@ -1,13 +1,15 @@
 """Decides which offsets of a partition to upload, and applies the result to its backup. Does no I/O.
 
 Only committed records are uploaded, so ordinary truncation never concerns the backup. But after an unclean election or
-a power failure, the backup may have records that the leader lacks. Each new leader therefore compares the epoch of the
-backup's last offset with its own log, as it does for a follower. The backup then drops the offset ranges that differ.
+a power failure, the backup may have records that the leader lacks. Each new leader therefore checks the backup as it
+would check a follower. The backup's last offset must have the same leader epoch in the leader's log. The backup drops
+the offset ranges that differ from the log.
 
 Compacted logs need care. Suppose that the backup has a record, and the log later gets a tombstone for its key. If
 compaction removes the tombstone before it is uploaded, a restore would bring the record back. The same goes for an
-abort marker. So the plan for a compacted log covers all new records up to the log's end. If compaction has already
-removed any of the new records, the whole log is uploaded again, from one snapshot of its segments.
+abort marker. To miss no tombstone or marker, an upload of a compacted log must include every new record up to the log's
+end. If compaction has already removed any of the new records, the whole log is uploaded again, from one snapshot of its
+segments.
 
 An upload skips damaged batches, and records their offsets as gaps. If the backup already has intact copies of those
 batches, it keeps the copies and discards the upload.
@@ -49,8 +51,9 @@ class Plan(NamedTuple):
 class Applied(NamedTuple):
     backup: PartitionBackup
     is_at_cut: bool
-    """Whether the partition's upload for this backup point is complete. If not, `backup` describes what is backed up so
-    far, and the next upload continues from there.
+    """Whether the upload has reached the partition's end offset for the new backup point (a restorable snapshot).
+
+    If not, `backup` describes what is backed up so far, and the next upload continues from there.
     """
     is_log_damaged: bool = False
     """Whether an upload of the whole log was discarded because of damaged batches. That happens only if the existing
@@ -95,14 +98,14 @@ def plan(
 
 
 def without_new_remote_segments(old: PartitionBackup | None, position: Position) -> Position:
-    """Returns a copy of `position` that ignores the remote segments added since the partition's current backup (`old`).
+    """Returns a copy of `position` whose `tiered_end_offset` is no higher than in `old`, the partition's backup.
 
-    The backup normally drops the records that are in tiered storage. A restore finds those records through a backed-up
-    list of the remote segments. Call this function when that list may lack the newest segments. The function lowers
-    `tiered_end_offset` to its value in `old`, so the backup keeps the records of those segments.
+    The backup normally drops the records below `tiered_end_offset`, because they are in tiered storage. A restore finds
+    those records through a backed-up list of the remote segments. Call this function when that list may lack the newest
+    segments. With the lower offset, the backup keeps the records of the newest segments.
 
-    Some of those records may be neither in the backup nor on the local disk any more. The backup cannot keep them, so
-    `position` is then returned unchanged.
+    This works only while each of those records is still in the backup or on the local disk. Otherwise `position` is
+    returned unchanged.
     """
     tiered_end = 0 if old is None else old.tiered_end_offset
     uploaded_end = old.ranges[-1].end_offset if old is not None and old.ranges and not old.needs_upload else 0
@@ -118,10 +121,10 @@ def _whole_log(target: PartitionBackup, position: Position) -> Plan:
 
 
 def _spans_with_gaps(backup: PartitionBackup) -> list[Span]:
-    """Returns the offset spans to re-upload in order to fill the backup's gaps.
+    """Returns the offset spans to upload again in order to fill the backup's gaps.
 
-    There is one span for each backed-up range that contains a gap or directly follows one. The span covers both the gap
-    and the range.
+    A gap can lie inside a backed-up offset range, or between two ranges. Each span covers one whole range, from the end
+    of the previous range on. Only the spans that overlap a gap are returned.
     """
     spans, start = [], backup.ranges[0].start_offset
     for each in backup.ranges if backup.gaps else ():
@@ -197,7 +200,10 @@ def _can_replace(backup: PartitionBackup, span: Span, uploaded: SpanResult) -> b
 
 
 def _loses_batches(backup: PartitionBackup, uploaded: SpanResult) -> bool:
-    """Whether the new upload has a gap from damaged batches, at offsets that the existing backup has intact."""
+    """Whether the new upload lacks batches that the existing backup has.
+
+    An upload lacks batches if it has skipped them because they are damaged.
+    """
     return any(
         new.start_offset < backup.end_offset
         and not any(

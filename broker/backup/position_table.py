@@ -32,9 +32,10 @@ class PositionTable:
     def __init__(self) -> None:
         self.snapshots: dict[PartitionKey, LogSnapshot] = {}
         self.digest = b""
-        """An id for the log offsets (positions) that this broker last reported to the backup coordinator.
+        """The id of this broker's latest report to the backup coordinator. A report lists the offsets (positions) of
+        the logs that this broker leads.
 
-        The id changes whenever a report differs from the previous one. It is empty before the first report.
+        A report gets a new id only if it differs from the previous report. The id is empty before the first report.
         """
         self._positions: dict[PartitionKey, Position] = {}
         self._outdated: dict[PartitionKey, None] = {}
@@ -139,10 +140,10 @@ def _find_changed(
 ) -> tuple[int, dict[PartitionKey, LogSnapshot]]:
     """Finds the logs that have changed since their snapshots in `known` were taken.
 
-    Returns two values:
+    Only leader replicas are examined. A new leader is skipped until its high watermark reaches the start of its leader
+    epoch.
 
-    - the number of replicas whose positions this broker reports for a backup point, whether changed or not;
-    - a new snapshot of each changed log.
+    Returns (the number of examined replicas, a new snapshot of each changed log).
 
     Every field of a snapshot is compared with the log. The comparison is inlined, because it runs for every idle
     partition.

@@ -8,8 +8,8 @@ DAY_S: Final = 86_400
 DAYS_PER_PASS: Final = 7
 DAILY_BYTES_MIN: Final = 64 << 20
 CHECK_BYTES_MAX: Final = 64 << 20
-"""One check of the backup reads back at most this many bytes. This keeps each check short: a large backup is read over
-more checks instead.
+"""The largest read budget that one check of the backup can get, in bytes. The limit keeps each check short, so a large
+backup takes more checks to cover.
 """
 SAVED_BYTES_MAX: Final = 4 << 20
 """The most bytes of unused read budget that carry over from one backup check to the next.

@@ -1,9 +1,8 @@
 """Plans the re-upload of offset ranges that the backup already has. Does no I/O.
 
-Consolidation, erasure and repair each re-upload ranges in *passes* over all partitions. The backup coordinator
-regularly creates a backup point (a restorable state of the cluster). Each time, it also does a part of the pass, and
-continues where it last stopped. So a pass eventually reaches the last partition, even if the first partitions always
-have new work.
+Consolidation, erasure and repair each re-upload ranges in *passes* over all partitions. A pass is done in parts, one
+part with each new backup point (a restorable state of the cluster). Each part continues where the previous part
+stopped. So a pass eventually reaches the last partition, even if the first partitions always have new work.
 
 The backup of a compacted log must not mix ranges from before and after a compaction (planning.py says why). So a
 re-uploaded range replaces the old ranges only if it has the same size. An equal size shows that compaction has not
@@ -43,12 +42,11 @@ class RewritePass:
     def __init__(
         self, keys: Iterable[PartitionKey], choose: ChooseGroups, *, is_required: bool = False, is_repair: bool = False
     ) -> None:
-        """Prepares a pass over the partitions in `keys`, to re-upload the backed-up offset ranges that `choose`
-        selects.
+        """Prepares a pass over the partitions in `keys`. `choose` selects the offset ranges to re-upload.
 
-        If compaction has changed a range since its backup, that range cannot be re-uploaded alone. The partition's
-        whole log must be uploaded instead. By default, the pass does that only for logs up to COMPACTED_BYTES_MAX. For
-        a larger log, the backup keeps the old range. `is_required` removes this size limit.
+        Compaction may have changed a selected range since it was backed up. The only way to replace such a range is to
+        upload the partition's whole log. A log larger than COMPACTED_BYTES_MAX is uploaded whole only if `is_required`
+        is set. Otherwise the backup keeps the old range.
         """
         self._keys = list(keys)
         self._choose = choose

@@ -102,8 +102,8 @@ class BackupService:
         self._deletions: dict[Uuid, float] = {}
         """The remote segments whose deletion is waiting for the backup to catch up.
 
-        Maps each segment's id to the monotonic time at which `may_delete` first found the segment to be expired. The
-        segment may be deleted once the backup has all records that were committed before that time.
+        The key is the segment's id. The value is the monotonic time at which `may_delete` first saw that the segment
+        had expired. Once the backup has caught up to that time, the segment may be deleted.
         """
 
     @property
@@ -180,7 +180,7 @@ class BackupService:
     def point_time_ms(self) -> int:
         """Returns the timestamp that a backup point would get if it were written now.
 
-        The clocks of this broker and the backup coordinator may disagree. The result is the later of the two times.
+        This broker's clock may differ from the backup coordinator's clock. The result follows whichever clock is ahead.
         """
         status = self.status
         return max(self._context.point_clock.wall_ms(), status.point_ms, status.current_ms + status.age_ms)
@@ -191,8 +191,8 @@ class BackupService:
         `time_ms` is when the segment was marked for deletion. A segment has to pass two stages, so the first call for a
         segment always returns False:
 
-        1. The segment expires: `time_ms` is now before the oldest backup point, so no point should refer to the
-           segment. This method notes when it first sees the segment expired.
+        1. The segment expires. That happens when all remaining backup points are later than `time_ms`. No point should
+           then refer to the segment. This method notes the time at which it first sees that the segment has expired.
         2. The backup catches up: it has all records that were committed before the noted time.
 
         Stage 1 relies on wall clocks. Even if the clocks are wrong, stage 2 ensures that the latest backup point does
@@ -265,9 +265,9 @@ class BackupService:
     async def _claim_new_url(self) -> None:
         """Marks an empty store as encrypted, before the first backup point is written.
 
-        Suppose that a rolling restart turns on an encrypted backup. No regular point is written until all brokers have
-        the backup URL, so the store stays empty for a while. A broker that has the URL, but lacks the encryption
-        secret, may shut down during that time. Without the mark, it would write its final point to the store
+        Suppose that a rolling restart turns on an encrypted backup. The periodic backup points begin only when all
+        brokers have the backup URL, so the store stays empty for a while. But a broker also writes a point when it
+        shuts down. Without the mark, a broker that has the URL but lacks the encryption secret would write that point
         unencrypted.
         """
         context = self._context
@@ -305,8 +305,9 @@ class BackupService:
 
         - The operator has ordered this cluster to take the backup over.
         - The backup URL led to another cluster's store for a while, and now leads to this cluster's store again.
-        - The backup stopped because no broker had the metadata record that proves ownership, and a broker has that
-          record now. If the record is still missing, this method raises FencedError.
+        - The metadata record that proves ownership was missing on all brokers, and a broker now has that record.
+
+        Raises FencedError if the backup stopped because of the missing record, and the record is still missing.
         """
         context, known = self._context, self._context.known_store.store.id
         if isinstance(self._fence, TakenOverError) and self._fence.generation == generation_to_replace(context):

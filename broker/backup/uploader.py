@@ -33,12 +33,16 @@ FILES_MAX: Final = 2000
 """Once an object for the backup store has data from this many segment files, the uploader starts a new object."""
 SCARCE_FILES_MAX: Final = 32
 RANGES_AT_ONCE: Final = 64
-"""The maximum number of offset ranges that the uploader's thread locates in the segment files in one call. The calls
-are kept short because, while that thread runs, the event loop has to wait for the GIL after each system call.
+"""How many offset ranges the uploader's thread looks up in the segment files before it takes a break.
+
+The breaks are needed because the thread competes with the event loop for the GIL. While the thread runs, each system
+call of the event loop is followed by a wait for the GIL.
 """
 FIRST_OBJECT_S: Final = 15.0
-"""The target upload time for each object of the first backup point. `barnabas init` waits for signs of progress, and it
-sees progress only when an object is finished."""
+"""How long the upload of one object should take during the first backup.
+
+`barnabas init` waits for signs of progress, and it sees progress only when an object is finished.
+"""
 BACKLOG_BYTES: Final = 1 << 30
 """The number of bytes after which a broker ends an upload, even if there is more to upload. The backup coordinator
 keeps the uploaded part, and starts another upload for the rest.
@@ -137,8 +141,9 @@ def _add_result(planned: _PlannedRange, key: str, uploaded: UploadedRange) -> No
     """Records that one part of a span has been uploaded. A span is an offset range that the backup coordinator has
     requested, and a large span is uploaded in several parts.
 
-    Normally each part adds one `Range` to the span's result. A part without any intact batch adds no `Range`. That
-    part's offsets are included in the previous `Range`, or else in the next one.
+    Normally each part adds one `Range` to the span's result. If a part has no intact batch, the previous `Range` is
+    extended to cover the part's offsets instead. If there is no previous `Range`, the next `Range` will cover those
+    offsets.
     """
     upload, end_offset = planned.upload, planned.end_offset
     ranges, last_epoch = upload.result.ranges, upload.snapshot.epoch_at(end_offset - 1)

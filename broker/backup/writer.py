@@ -11,7 +11,8 @@ The store can change behind the writer's back in three ways:
 
 In each case the writer reads the backup again, and continues only if this cluster still owns it (ownership.py).
 
-Points have wall-clock timestamps, which a restore with `--at` and expiry rely on. A wrong clock is handled as follows:
+Points have wall-clock timestamps. These decide when a point expires, and which point a restore with `--at` selects. A
+wrong clock is handled as follows:
 
 - If the clock jumps, the timestamps ignore the jump for up to five minutes. Ages are measured by the monotonic clock.
 - If the clock stays wrong for longer, or is wrong when the broker starts, points get wrong timestamps. Once the clock
@@ -59,8 +60,10 @@ from storage.remote.errors import ObjectExistsError
 from storage.remote.jobs import PutObject
 
 POINTS_PER_FULL: Final = 120
-"""The maximum number of backup points from one full (non-incremental) point to the next. This is also the most points
-that a restore has to read. Small offset ranges in the backup are merged at the same interval.
+"""How often a backup point is full instead of incremental: at least once in this many points.
+
+A restore therefore reads at most this many points. When a full point is due, the backup also starts to merge its small
+offset ranges.
 """
 
 
@@ -86,13 +89,13 @@ class PointWriter:
         """When `latest` was last known to be the store's latest point."""
         self._digest = MetadataDigest(self._executor)
         self._replaced: PointHeader | None = None
-        """The stored header of the last backup point that another cluster wrote before this cluster took the backup
-        over. None if this writer has not taken a backup over.
+        """The unchanged header of the last backup point from the backup's previous owner. None if this writer has not
+        taken over another cluster's backup.
 
         A restored cluster takes the backup over from the original cluster, and the original may later take it back.
-        During a takeover, the writer changes the header in `latest`, but only in memory. To detect changes in the
-        store, `sync` needs the unchanged header. It uses this field until this cluster has written its own backup
-        point.
+        During a takeover, the writer changes the header in `latest`, but only in memory. `sync` needs the unchanged
+        header to detect changes in the store. So `sync` uses this field until this cluster has written a backup point
+        of its own.
         """
         self._is_prepared = False
         self.on_loss: Callable[[str], None] = lambda problem: None
@@ -121,18 +124,17 @@ class PointWriter:
     def is_in_sync(self) -> bool:
         """Whether `latest` was recently confirmed to be the store's latest point. Writing a point requires this.
 
-        The conditional write alone does not protect against an old `latest`. Suppose that `latest` is point 7, and
-        another writer adds point 8. If this writer now writes point 8, the write fails, as it should. But once the
-        other writer's point 8 has expired and been deleted, the same write would succeed.
+        A point is written only if its number is free in the store, but that check is not enough. Suppose that `latest`
+        is point 7, and another writer adds point 8. Much later, point 8 expires and is deleted. Its number is then free
+        again, so this writer could add a second point 8 without noticing the other writer.
         """
         return self._clock.monotonic() - self._in_sync_s < self._context.expiry_period_s
 
     @property
     def is_proof_deleted(self) -> bool:
-        """Whether the metadata log has deleted the record that proves that this cluster owns the backup.
+        """Whether this cluster's proof of owning the backup has been deleted from the metadata log.
 
-        Each backup point refers to one record of the metadata log. The latest point's record is the proof of ownership
-        (ownership.py).
+        The proof is a metadata record, whose offset is stored in the latest backup point (ownership.py).
         """
         return self.latest is not None and self.latest.header.metadata_offset < self._context.metadata_start_offset()
 

@@ -1,4 +1,4 @@
-"""Creates topics automatically. These are missing topics that clients ask about, and the internal topics that
+"""Automatically creates two kinds of topics: missing topics that clients ask about, and the internal topics that
 coordinators and streams groups need.
 
 If several clients ask for the same missing topic, only one request goes to the controller. The broker delays its
@@ -148,7 +148,7 @@ class AutoTopics:
         """Asks the controller to create topics, skipping any whose creation is in flight. The names must be valid.
 
         `origin` is the client whose quota is charged. If `origin` is None, the broker sends the request in its own
-        name, and needs the Create permission.
+        name. The broker's own principal must then have the Create permission.
         """
         config = self._config()
         self._begin([topic_to_create(name, config, self._registered_brokers) for name in dict.fromkeys(names)], origin)
@@ -158,8 +158,8 @@ class AutoTopics:
     ) -> dict[str, str]:
         """Starts creating `topics` with exactly the settings that they specify, and does not wait for the result.
 
-        If a creation fails, later calls skip that topic for `pause_s` seconds. The result maps each topic that this
-        call has skipped to the reason for its earlier failure.
+        If a creation fails, later calls skip that topic for `pause_s` seconds. Returns the topics that this call has
+        skipped, each with the reason for its earlier failure.
         """
         now_s = self._clock.monotonic()
         self._failures = {name: failure for name, failure in self._failures.items() if failure[0] > now_s}
@@ -200,7 +200,7 @@ class AutoTopics:
         return None if self.serves(internal_topic) else self._internal_failures.get(internal_topic)
 
     async def until_served(self, names: Collection[str], *, is_known_elsewhere: bool = False) -> None:
-        """Waits until this broker serves the topics `names`, for at most `WAIT_MAX_S`.
+        """Waits up to `WAIT_MAX_S` until this broker can serve the named topics.
 
         By default, it waits only for the topics whose creation this broker has requested. With `is_known_elsewhere`, it
         waits for all topics in `names`. Set that flag if the client has learned of the topics from a broker with newer

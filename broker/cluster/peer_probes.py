@@ -38,11 +38,13 @@ UNROUTED_INTERVAL_S: Final = 30.0
 """The time between connection attempts (probes) to another broker's client listener, if no attempt has ever
 succeeded."""
 RECENT_FAILURE_S: Final = 15.0
-"""How long health reports mark a listener as recently failed, after a connection attempt (probe) to it has failed.
+"""How long a listener counts as recently failed after a failed connection attempt (probe).
 
-When a blocked port opens again, broker 1 may already reach it while broker 2 still reports a failure. Without the mark
-in broker 1's report, the fault would seem to be at broker 2. This period is long enough for every broker to probe the
-listener again and report the result.
+Suppose that a port of broker 3 was blocked, and has just opened again. Broker 1 already reaches the port, but broker 2
+has not probed it again and still reports a failure. The controller could conclude that broker 2 is faulty. To prevent
+that, broker 1 reports that its own probe has recently failed too.
+
+This period is long enough for every broker to probe the listener again and report the result.
 """
 PEERS_MAX: Final = 4
 """The maximum number of machines whose listeners a broker tests with connection attempts. The limit keeps the cost from
@@ -171,8 +173,8 @@ class PeerProbes:
     def describe(self, responsive_s: float) -> Iterator[ListenerHealth]:
         """Yields the health of each probed listener.
 
-        `responsive_s` is the time since this process last stalled. A stall of this process also makes its probes time
-        out. So a failure's reported duration is capped at `responsive_s`.
+        `responsive_s` is the time since this process last stalled. During a stall, probes can time out even if the
+        listener is healthy. So the reported duration of a failure is capped at `responsive_s`.
         """
         now_s = self._clock.monotonic()
         # A failure takes longer than a success, so a part of a peer's first results would look too good.
@@ -188,8 +190,12 @@ class PeerProbes:
             yield ListenerHealth(node, name, role, host, port, failing_ms, target in self._reached, is_recent)
 
     def find_closed_peers(self) -> set[int]:
-        """Returns the ids of the brokers that consumers may be unable to connect to. These are the brokers with a
-        listener that failed this broker's latest probe. The probes of other brokers are not considered."""
+        """Returns the ids of the brokers that consumers may be unable to connect to.
+
+        A broker is included if the latest probe of one of its listeners has failed. Only probes sent by this broker
+        count. Failures are ignored for controller listeners, and for listeners that seem to be closed to brokers on
+        purpose.
+        """
         listeners = tuple(self.describe(0.0))
         lost_by_all = find_listeners_lost_by_all([HealthReport(listeners=listeners)])
         return {

@@ -298,8 +298,8 @@ class BrokerLifecycle:
         The reaction depends on the broker's state:
 
         - A broker in controlled shutdown stops, because it has no leaderships left to hand over.
-        - A starting broker registers again. A controller with an empty disk can form a second quorum by mistake
-          (raft/second_quorum.py), and the broker may have registered with that quorum.
+        - A starting broker registers again. Its first registration may have gone to the wrong quorum, because a
+          controller with an empty disk can form a second quorum by mistake (raft/second_quorum.py).
         """
         if self._state is BrokerState.STARTING:
             self._is_registered = False
@@ -308,8 +308,7 @@ class BrokerLifecycle:
             self._state = BrokerState.SHUTTING_DOWN
 
     def _maybe_stop_without_controller(self, error: ApiError) -> None:
-        """Lets a broker that is shutting down stop without the controller's permission, once several of its heartbeats
-        have found no controller.
+        """Stops waiting for the controller's permission to shut down, once several heartbeats have found no controller.
 
         This happens to the last nodes when a whole cluster is stopped.
         """

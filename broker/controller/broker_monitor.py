@@ -1,9 +1,10 @@
 """Detects a dead broker process immediately, without waiting for its session to expire.
 
-When a process dies, its connections break and its ports refuse new ones. So when a broker's last heartbeat connection
-breaks, the controller connects to the broker's listener as a test. A newly active controller tests every unfenced
-broker. If the connection is refused, and no heartbeat has arrived meanwhile, the broker is fenced at once. The test is
-repeated a few times, because the kernel closes a dead process's sockets one by one.
+When a process dies, its connections break and its ports refuse new ones. The controller watches the connection on which
+each broker sent its latest heartbeat. When that connection breaks, the controller connects to the broker's listener as
+a test. A newly active controller tests every unfenced broker. If the connection is refused, and no heartbeat has
+arrived meanwhile, the broker is fenced at once. The test is repeated a few times, because the kernel closes a dead
+process's sockets one by one.
 
 A connection can also be refused although the broker is alive. The cause may be a firewall, an advertised `localhost`
 that belongs to another machine, or a new broker that does not listen yet. So a refusal counts only if this node has
@@ -39,7 +40,7 @@ logger = logging.getLogger(__name__)
 TRIES_S: Final = (0.0, 0.02, 0.1, 0.3, 1.0, 3.0)
 """The delays before each connection attempt that tests whether a broker's process has died."""
 FIRST_TRIES_S: Final = (0.0, 0.1, 0.5, 2.0, 10.0, 30.0)
-"""The delays before each attempt to connect to a newly unfenced broker for the first time."""
+"""The delays before each connection attempt that tests whether this node can reach a newly unfenced broker."""
 CONNECT_TIMEOUT_S: Final = 1.0
 
 Accepts = Callable[[str, int, float], Awaitable[bool | None]]

@@ -242,9 +242,9 @@ def _previous_incarnation_records(
 def _is_of_restore(registration: BrokerRegistration) -> bool:
     """Whether this registration was written by `barnabas restore` rather than by a running broker.
 
-    Normally a broker shows that it still has its data by registering with the same directory ids as before. After a
-    restore, that is no proof: the operator may have formatted an empty disk for a voter, with the same directory id. So
-    the controller then trusts the broker's logs only if the broker also has a clean shutdown file.
+    Normally, unchanged directory ids prove that a restarted broker still has its data. After a restore they prove
+    nothing, because the operator may have formatted a voter's empty disk with the old directory id. In that situation,
+    the controller trusts the broker's logs only if the broker has a clean shutdown file.
     """
     return not registration.listeners
 

@@ -5,12 +5,13 @@ When a replica restarts after an unclean shutdown, Kafka drops it from the eligi
 replica becomes a *candidate* instead. The partition keeps its candidates until its ISR is large enough to acknowledge
 writes again.
 
-The controller also needs to know whether a candidate's log is still intact. So it stores a broker epoch with each
-candidate, and the log counts as intact only while the broker still has that epoch. Every restart gives the broker a new
-epoch. If the log has survived the restart intact, the controller stores the new epoch.
+The controller also needs to know whether a candidate's log is still intact. With each candidate, it stores the last
+broker epoch in which the log was known to be intact. Every restart gives the broker a new epoch. If the log has
+survived the restart intact, the controller updates the stored epoch. So a log counts as intact only if the stored epoch
+is the broker's current epoch.
 
-Suppose that a broker restarts while the active controller is one that does not track candidates. The stored epoch is
-then not updated. That is safe, because the broker's log no longer counts as intact.
+This rule is safe even if the active controller does not track candidates. Such a controller leaves the stored epoch
+unchanged at a broker's restart, and the broker's log then stops counting as intact.
 """
 
 from __future__ import annotations
@@ -30,11 +31,11 @@ class Restart(NamedTuple):
     is_clean: bool
     intact: IntactLogs | None
     had_log_recovery: bool
-    """Whether the broker's registration before this restart had `has_log_recovery`. That flag means that a broker
-    reports the state of its logs to the controller after a crash.
+    """Whether the broker supported log recovery before this restart (`has_log_recovery` in its previous registration).
 
-    Apache Kafka and older Barnabas releases do not set the flag. After such a broker crashes, nothing proves that its
-    logs are intact. The controller then elects leaders by Kafka's rules, instead of comparing the replicas' logs.
+    A broker with log recovery reports the state of its logs to the controller after a crash. Apache Kafka and older
+    Barnabas releases send no such report, so nothing proves that their logs are intact. The controller then elects
+    leaders by Kafka's rules, instead of comparing the replicas' logs.
     """
 
     def has_kept(self, topic_id: Uuid, partition: int) -> bool:

@@ -89,8 +89,9 @@ class NodeConfigRules:
         built-in default applies.
 
         The controller can read only its own node's properties file, so this method misses a value in another broker's
-        file. An APPEND or SUBTRACT needs that value to compute the new list. The other broker therefore computes the
-        list itself, and forwards the request as a SET (`broker/api/handlers/incremental_alter_configs.py`).
+        file. That matters for an APPEND or SUBTRACT request, which edits the current value of a list setting. If the
+        list comes from a broker's file, that broker computes the edited list and forwards the request as a SET
+        (`broker/api/handlers/incremental_alter_configs.py`).
         """
         if resource.type == ResourceType.TOPIC:
             return self.topic_value(key, {}, broker, cluster)
@@ -114,8 +115,9 @@ class NodeConfigRules:
     ) -> list[EffectiveConfig]:
         """Returns every topic setting with its effective value and its source.
 
-        The source says where the value was set, for example on the topic or as a cluster default. Setting a synonym of
-        the key counts as setting the key. The source can differ from the one that DescribeConfigs reports.
+        The source says where the value was set, for example on the topic or as a cluster default. The value may have
+        been set under a synonym, such as log.retention.ms for retention.ms. The source can differ from the source that
+        DescribeConfigs reports.
         """
         config_layers = self._layers_with(cluster, broker)
         key = tuple(sorted(topic.items()))

@@ -353,8 +353,10 @@ class Controller:
         return self._deferred[-1].offset if self._deferred else -1
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
-        """Answers the pending requests whose records the new metadata image includes. The controller is the last
-        metadata publisher, so all other components of the node have already seen these records."""
+        """Sends the pending responses that were waiting for the metadata to reach this image's offset.
+
+        The controller is the last metadata publisher, so all other components of the node have already seen the image.
+        """
         while self._deferred and self._deferred[0].offset <= image.offset:
             entry = self._deferred.popleft()
             if not entry.reply.done():

@@ -36,18 +36,18 @@ Response = TypeVar("Response")
 
 
 def add_min_isr_changes(view: ControllerView, result: ControllerResult[Response]) -> Steps[ControllerResult[Response]]:
-    """Adds the partition records that are needed when min.insync.replicas or the ELR feature changes. They are added to
-    the records in `result`.
+    """Returns `result` with extra partition records, if `result` changes min.insync.replicas or the ELR feature.
 
-    For each partition whose minimum changes:
+    The returned records have three parts, in this order:
 
-    - The eligible leader replicas (ELR) are cleared if the ISR meets the old or the new minimum. With an ISR of that
-      size, the leader may acknowledge records that the replicas in the ELR lack.
-    - The partition epoch is bumped if the minimum rises. The leader then cannot change the ISR until it has read the
-      new minimum.
+    1. Records that clear a partition's eligible leader replicas (ELR). A partition gets one if its minimum changes, and
+       its ISR is at least as large as the old or the new minimum. Its leader may then acknowledge writes that the
+       replicas in the ELR lack.
+    2. The original records of `result`.
+    3. Records that bump a partition's epoch. A partition gets one if it has a leader, and will need more in-sync
+       replicas than before. The leader then cannot change the ISR until it has read the new minimum.
 
-    The new list of records first clears the ELRs, then has the records of `result`, and finally bumps the epochs. This
-    order is safe even if the list is split into several batches.
+    This order is safe even if the records are split into several batches.
     """
     if not any(_affects_min_isr(record) for record, _ in result.records):
         return result
@@ -94,9 +94,9 @@ def remove_stale_replicas(view: ControllerView) -> Steps[list[VersionedRecord]]:
     the replica from the partition, but not from the ELR. Then a second reassignment adds the replica back. The replica
     now has an empty log, and is still listed as eligible.
 
-    But a replica that is being added may also have caught up, and so belong in the ELR. The metadata does not show
-    which case applies. To be safe, this function removes from the ELR every replica that a reassignment is still
-    adding. Only the partition's last leader is exempt.
+    In the metadata, such a replica looks the same as a new replica that has caught up and is rightly in the ELR. To be
+    safe, this function removes both: any replica that a reassignment is still adding loses its place in the ELR. The
+    only exception is the replica that was the partition's last leader.
     """
     records: list[VersionedRecord] = []
     for topic, index, partition in (yield from concerned_partitions(view.image, lambda each: bool(each.elr))):

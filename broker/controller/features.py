@@ -3,7 +3,8 @@
 A level must be supported by this controller, by every registered broker and by every other controller.
 
 kraft.version is special, because Raft stores it and no metadata record does. This module only tells its caller the new
-level of kraft.version. It also returns a NoOpRecord, because the response is sent when a record is committed.
+level of kraft.version. But the controller needs a record to wait for: it sends the response once that record is
+committed. So this module also returns a NoOpRecord.
 
 Counterpart: FeatureControlManager (KIP-584, KIP-778, KIP-1022).
 """
@@ -53,8 +54,10 @@ class FeatureContext(NamedTuple):
 
 
 class FeatureUpdate(NamedTuple):
-    """The outcome of UpdateFeatures. If `new_kraft_version` is set, Raft must validate or apply that level before the
-    records are appended.
+    """The outcome of UpdateFeatures.
+
+    `new_kraft_version` is set if the request changes kraft.version. The caller must pass that level to Raft before
+    appending the request's metadata records. Raft applies the level, or only checks it for a `validate_only` request.
     """
 
     response: UpdateFeaturesResponse

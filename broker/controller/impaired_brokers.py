@@ -33,8 +33,9 @@ DEMOTION_S: Final = 180.0
 RESIGN_INTERVAL_S: Final = 60.0
 """The minimum time between two resignations of a controller on an impaired machine.
 
-An active controller normally resigns if its machine has a hung disk or a blocked port. It may be elected again within
-this interval. It then stays active, and moves the partition leaderships away from the broker on that machine.
+An active controller normally resigns if its machine has a hung disk or a blocked port. But the quorum might elect the
+same controller again. Within this interval, the controller does not resign a second time. Instead, it moves the
+partition leaderships away from the broker on its machine.
 """
 VERDICTS_PER_ROUND: Final = 3
 """How many times per heartbeat interval the controller evaluates the brokers' health reports.
@@ -54,9 +55,10 @@ class _ReceivedReport(NamedTuple):
     def drop_restarted_peers(self, cluster: ClusterImage) -> HealthReport:
         """Returns a copy of the health report, without the probe results for peers that have since restarted.
 
-        A peer registers again when it restarts, and its broker epoch is the offset of the new registration record.
-        `metadata_offset` says how far the report's sender had replayed the metadata log. If the peer's epoch is higher,
-        the sender was still probing the peer's previous process.
+        A peer registers again when it restarts, and its broker epoch is the offset of the new registration record. The
+        report's sender had replayed the metadata log up to `metadata_offset`. If the peer's broker epoch is higher than
+        `metadata_offset`, the sender had not seen the restart yet. The probe results then describe the peer's previous
+        process.
         """
         current = (each for each in self.report.listeners if cluster.broker_epoch(each.node) <= self.metadata_offset)
         return replace(self.report, listeners=tuple(current))

@@ -6,8 +6,9 @@ A broker is declared impaired only if two conditions hold:
   broker never has an impaired one.
 - All faults in the reports point to the same machine.
 
-A client port that is unreachable on every broker is ignored. Otherwise every machine would have a fault, and the second
-condition could not hold even when one machine really fails.
+A firewall may block the same client listener on every broker. The failed probes of such a listener do not count as
+faults. If they counted, the faults would point to all machines, and a machine that really fails could never be declared
+impaired.
 
 This module does no I/O; `impaired_brokers.py` acts on its result.
 
@@ -133,9 +134,11 @@ class Evidence:
     def _judge_outgoing(self, node: int, ignored: Collection[Machine] = ()) -> Impairment | None:
         """Returns an impairment if the broker `node` cannot connect to any other broker, and otherwise None.
 
-        The fault must be at `node`, not at the other brokers. So probes from other machines must have reached every
-        listener that `node` fails to reach. A broker with this fault can neither replicate from leaders nor complete
-        the transactions that it coordinates.
+        A failed connection could also be the fault of the listener at the other end. So `node` counts as impaired only
+        if other machines can reach all the listeners that `node` cannot reach.
+
+        A broker without outgoing connections can neither replicate from leaders nor complete the transactions that it
+        coordinates.
         """
         probes = self._list_outgoing(node)
         if not self._are_all_unreachable(probes):

@@ -3,12 +3,14 @@ or shuts down, or one of its log directories fails or fills up.
 
 Operations that may touch all partitions run in steps (event_queue.py).
 
-The leaderships on a full disk move to in-sync replicas with free space. No election chooses a replica on a full disk
-while another replica can lead. If all replicas are on full disks, nothing moves. The broker stays registered and keeps
-its replicas, which lead again after the next preferred election.
+When a disk is full, its leaderships move to in-sync replicas with free space. No election chooses a replica on a full
+disk while another replica can lead. If all replicas are on full disks, nothing moves. The broker with the full disk
+stays registered and keeps its replicas. Once the disk has space again, the next preferred election gives the
+leaderships back.
 
-A follower with a full disk leaves the ISR as soon as it cannot store a record. If the ISR would then fall below
-`min.insync.replicas`, the follower stays in it for `replica.lag.time.max.ms`, and writes wait.
+A follower with a full disk normally leaves the ISR as soon as it cannot store a record. The exception is an ISR that
+would fall below `min.insync.replicas` without that follower. The follower then stays for `replica.lag.time.max.ms`, and
+writes wait.
 
 Counterpart: the leader and ISR parts of ReplicationControlManager, BrokersToIsrs, BrokersToElrs.
 """
@@ -101,9 +103,8 @@ def leader_and_isr_records(
     `broker_to_remove` as dead, whatever the image says. The replicas of `broker_to_remove` in `lost_directories` are
     marked as lost.
 
-    `restart` describes a broker that is registering after a restart. An unclean shutdown may have cost that broker
-    acknowledged records. So after an unclean shutdown, the broker is also removed from the eligible leader replicas
-    (ELR).
+    `restart` describes a broker that is registering after a restart. If its shutdown was unclean, the broker may have
+    lost acknowledged records. It is then also removed from the eligible leader replicas (ELR).
     """
 
     def is_acceptable(broker_id: int) -> bool:
@@ -154,9 +155,9 @@ def reported_log_records(view: ControllerView, reports: LogReports) -> Steps[lis
 def full_disk_records(view: ControllerView, broker_id: int) -> Steps[list[VersionedRecord]]:
     """Returns records that move the leaderships on the broker's full disks to in-sync replicas with free space.
 
-    The records also remove the broker from each of these ISRs, provided that enough replicas remain. The removal spares
-    the new leader a possibly long wait for the broker's fetches. Those fetches may even never come: if the broker's
-    metadata log is on the full disk too, the broker cannot learn who the new leader is.
+    The broker also leaves the ISR of each moved partition, provided that enough replicas remain. If the broker stayed
+    in the ISR, the new leader would have to wait for the broker's fetches. These fetches can be late, or never come: if
+    the broker's metadata log is on the full disk too, the broker cannot learn who the new leader is.
     """
 
     def is_concerned(partition: PartitionRegistration) -> bool:
@@ -183,8 +184,9 @@ def impaired_broker_records(
 
     If the broker cannot even replicate as a follower, it is also removed from each ISR that has enough other replicas.
 
-    Each such partition is added to `left_isrs`, which the caller keeps between calls. The broker may later rejoin one
-    of these ISRs as a follower. That proves that the broker can replicate the partition, so it is not removed again.
+    `left_isrs` collects the partitions from whose ISR the broker was removed, and the caller keeps this set between
+    calls. If the broker rejoins one of these ISRs as a follower, it can evidently replicate that partition. So a later
+    call leaves the broker in that ISR.
 
     `others` are the other impaired brokers on the same machine, which must not become leaders.
     """

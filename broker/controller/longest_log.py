@@ -6,8 +6,8 @@ that replicas fail independently. It elects the last known leader, which may now
 returning broker reports where its log ends, and the broker with the longest log is elected.
 
 The question is how long to wait for brokers that have not returned. That depends on which *members* have reported. The
-members are the last in-sync replicas (ISR) and eligible leader replicas (ELR). They had all acknowledged records when
-they stopped.
+members are the last in-sync replicas (ISR) and eligible leader replicas (ELR). When a member stopped, its log contained
+every acknowledged record.
 
 | who has reported                                 | election             | the new leader's log               |
 |--------------------------------------------------|----------------------|------------------------------------|
@@ -55,17 +55,17 @@ class ElectionState(NamedTuple):
     reports: Mapping[int, LogReport]
     """The log ends that the live replicas have reported, by broker id."""
     members: Collection[int]
-    """The replicas that had all acknowledged records when they stopped."""
+    """The replicas whose logs contained every acknowledged record when they stopped."""
     intact: Collection[int]
     """The replicas in `members` that provably still have all acknowledged records."""
     fallback: int | None
-    """The broker id of the partition's last leader, or None if its log report cannot justify an unclean election.
+    """The broker id of the partition's last leader, if the controller may fall back on that broker. Otherwise None.
 
-    The controller waits for the replicas to report where their logs end. If some replicas do not report in time, an
-    unclean election may go ahead once the last leader has reported.
+    The controller waits for the replicas to report where their logs end, but some may not report in time. The
+    controller then holds an unclean election, provided that the `fallback` broker has reported.
 
-    The value is None if one of the eligible leader replicas (ELR) stopped earlier than the leader. The leader may have
-    lost records in its crash, and that replica may still have them.
+    There is no fallback if an eligible leader replica (ELR) had left the ISR before the leader stopped. That replica
+    may still have records that the leader lost in its crash.
     """
     waited_s: float
 
@@ -120,16 +120,15 @@ def choose_leader(
 
 
 def _is_replaceable(broker_id: int, state: ElectionState) -> bool:
-    """Whether to leave a replica out of the election because its log end looks corrupt.
+    """Whether a replica's log end looks corrupt, and another replica can replace it in the election.
 
-    A flipped bit in the offset or leader epoch of a log's last batch can make that log seem the longest. A broker that
-    suspects such damage reports where its log probably ends (`suspect_end`).
+    A flipped bit in the offset or leader epoch of a log's last batch can make that log seem the longest. For example, a
+    damaged offset leaves a gap before the last batch. Compaction cannot explain such a gap, because it does not touch
+    the end of an in-sync replica's log. A broker that suspects such damage reports where its log probably ends
+    (`suspect_end`).
 
-    The suspect replica is left out only if another replica can take its place. The substitute must be a former ISR or
-    ELR member, must not be suspect itself, and must have a log that is at least as complete.
-
-    A damaged offset shows as a gap before the last batch. Compaction leaves gaps too, but only among old records, and
-    not at the end of an in-sync replica's log.
+    The replacement must be a former ISR or ELR member, and must not be suspect itself. Its log must be at least as
+    complete as the suspect log.
     """
     report = state.reports[broker_id]
     if report.suspect_end == UNKNOWN:
@@ -161,8 +160,9 @@ def _log_end(report: LogReport, reports: Collection[LogReport]) -> tuple[int, in
     """Returns a reported log's (last leader epoch, end offset). This pair is the sort key for finding the longest log.
 
     Logs are compared by epoch first. But a log has no last epoch once retention has deleted all its records. Such an
-    empty log would lose even against logs that end earlier. So an empty log borrows an epoch from `reports`. It takes
-    the highest last epoch among the logs that end at or before its own end offset.
+    empty log would lose even against logs that end earlier. So an empty log is ranked as if it had an epoch. For
+    example, an empty log ends at offset 100. It gets the highest last epoch of all logs in `reports` that end at offset
+    100 or earlier.
     """
     if report.last_epoch != UNKNOWN:
         return report.last_epoch, report.end_offset

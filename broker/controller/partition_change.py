@@ -17,8 +17,8 @@ The rules for elections:
 
 Invariants:
 
-- Every replica in the ELR has all acknowledged records. When it left the ISR, the ISR was too small to acknowledge
-  more, and the replica has kept its log since.
+- Every replica in the ELR has all acknowledged records. A replica enters the ELR only when the ISR has become too small
+  to acknowledge further writes. It stays in the ELR only as long as it keeps its log.
 - The leader epoch grows whenever the leader changes. It also grows when a replica is removed, to fence that replica.
 - Without the ELR feature, the last member of the ISR is never removed. Only that replica is known to have all
   acknowledged records.
@@ -87,7 +87,7 @@ class PartitionChange:
         self._partition = partition
         self._is_alive = is_acceptable_leader or self._cluster.is_active
         self._assigned: dict[int, Uuid] = {}
-        """The new log directory of each replica that this change assigns, by broker id."""
+        """The replicas that this change assigns to a log directory, as a map from broker id to directory id."""
         self.election = ElectionType.ONLINE
         self.isr: tuple[int, ...] = partition.isr
         self.replicas: tuple[int, ...] = partition.replicas
@@ -148,11 +148,11 @@ class PartitionChange:
 
     @property
     def _is_isr_stale(self) -> bool:
-        """Whether both hold: the partition is leaderless, and its stored ISR lists replicas that may not be in sync.
+        """Whether the ISR of a leaderless partition lists replicas that may no longer be in sync.
 
         Without the ELR feature, the metadata must never have an empty ISR. So when the last in-sync replicas go down,
-        the ISR keeps listing them, although they may lose records in the crash. They cannot simply lead again: their
-        logs are compared first, and the longest is elected.
+        the ISR keeps listing them. But those replicas may have lost records in the crash. The controller therefore
+        compares their logs, and elects the replica with the longest log.
         """
         before = self._partition
         return bool(before.isr) and not before.has_leader and before.pending_election is not None
@@ -163,9 +163,9 @@ class PartitionChange:
         - The partition is leaderless, and the ISR in the metadata is outdated (`_is_isr_stale`).
         - The ISR is shrinking, and all the brokers that would remain in it may be dead too.
 
-        An example of the second case: brokers 1 and 2 fail at once, and the controller fences broker 1 first. With an
-        ISR of only broker 2, the controller would have to assume that broker 2 has acknowledged further records alone.
-        The partition would then have no leader until broker 2 came back.
+        An example of the second case: brokers 1 and 2 fail at once, and the controller fences broker 1 first. Suppose
+        that the ISR shrank to broker 2. The controller would then have to assume that broker 2 had accepted writes that
+        broker 1 lacks. So the partition would have no leader until broker 2 came back.
         """
         if self._is_isr_stale:
             self.isr = ()
@@ -281,8 +281,9 @@ class PartitionChange:
     def _complete_last_loss(self) -> None:
         """Fills in the offset of the partition's last recorded data loss, if that offset is still unknown.
 
-        The offset is the end of the elected leader's log. The offset is unknown at first if an operator forced the
-        election before that leader had reported where its log ends.
+        That offset is the log end offset of the newly elected leader. An operator can force an election before the
+        elected broker has reported its log end offset. The loss is then recorded without an offset, until the broker's
+        report arrives.
         """
         if self._losses and (last := self._losses[-1]).end_offset == UNKNOWN:
             report = self._reports(last.leader_epoch)[0].get(self._partition.leader)
@@ -406,11 +407,12 @@ class PartitionChange:
             record.last_known_elr = list(last_known)
 
     def _last_known_leader(self) -> tuple[int, ...]:
-        """Returns the replica to elect as a last resort, when no replica is in sync or eligible.
+        """Returns the last-resort replica, which may be elected later if no other replica qualifies.
 
-        Normally that is the last known leader. If that leader's log directory is missing, the last replica that was
-        eligible is chosen instead. The result is a tuple with that broker's id, or an empty tuple if there is no such
-        replica.
+        Normally that is the last known leader. But that leader's log directory may be missing. In that case the last
+        member of the ELR is chosen instead, or the last election candidate if the ELR is empty.
+
+        The result is a tuple with the replica's broker id, or an empty tuple if there is no such replica.
         """
         before = self._partition
         last = self.isr[:1] or ((before.leader,) if before.has_leader else before.isr[:1] or before.last_known_elr)

@@ -33,7 +33,10 @@ LINES_MAX: Final = 10
 """The maximum number of log lines for each kind of change in one period."""
 PERIOD_S: Final = 10.0
 GROUPS_MAX: Final = 5
-"""A summary line in the log groups similar partition changes. It lists at most this many groups, the largest ones."""
+"""The maximum number of groups that one summary line lists. The largest groups are chosen.
+
+A group is a set of similar partition changes, such as all moves from broker 1 to broker 2.
+"""
 
 
 class _ChangeCategory:
@@ -57,8 +60,8 @@ class _ChangeCategory:
         """Logs one partition change. Once this period's limit on log lines has been reached, the change is only counted
         for the summary line.
 
-        `line` is a format string for `values`, which begin with the topic and the partition. The summary line groups
-        together the changes whose other values are equal.
+        `line` is a format string, and `values` are its arguments. The first two values must be the topic and the
+        partition. The remaining values, such as broker ids, decide which changes the summary line counts together.
         """
         if self._lines < LINES_MAX:
             self._lines += 1

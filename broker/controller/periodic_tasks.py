@@ -59,7 +59,7 @@ class PeriodicTasks:
         self._timing = timing
         self._clock = clock
         self._is_running = False
-        """Whether the tasks that were last due have been started and have not finished yet."""
+        """Whether the timer has fired, and the tasks that it started have not finished yet."""
         self._timer: asyncio.TimerHandle | None = None
         self._timer_due_s = 0.0
         self._last_append_s = 0.0

@@ -111,8 +111,8 @@ class ReplicaPlacer:
         )
 
     def _spread(self, brokers: Iterable[BrokerRegistration], replication_factor: int) -> list[int]:
-        """Returns the greatest number of [brokers, machines, racks] that one partition's replicas can cover if only
-        `brokers` are used.
+        """Measures how widely one partition's replicas can be spread over `brokers`. Returns three counts: how many
+        different brokers, machines and racks the replicas can be on.
 
         For example, four brokers on two machines in one rack give [3, 2, 1] for a replication factor of 3.
         """

@@ -30,11 +30,13 @@ def check_not_replaced(
 ) -> Steps[None]:
     """Raises ApiError if a broker tries to register with old log directories that newer ones have replaced.
 
+    `voter_directory` is the broker's directory id as a voter of the metadata quorum, or None if the broker is no voter.
     The old directories are still accepted in two cases:
 
-    - One of them is this node's voter directory in the metadata quorum.
-    - The broker's address is unchanged, and a leaderless partition needs the old directories. This happens if the
-      broker was once started with the wrong disk.
+    1. They include `voter_directory`.
+    2. A leaderless partition may have its replica on them, for example because the broker was once started with the
+       wrong disk. In this case, the broker's address must be unchanged, and the newer directories must not include
+       `voter_directory`.
     """
     if not existing.has_replaced(request.log_dirs) or voter_directory in request.log_dirs:
         return

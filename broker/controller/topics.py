@@ -3,9 +3,10 @@
 Each topic succeeds or fails on its own. The records of all successful topics form one atomic batch. Names are checked
 against metadata that includes uncommitted changes, so two concurrent requests cannot both create the same topic.
 
-Many frameworks ask for one replica by default. So the replication factor that an application asks for is raised to
-`barnabas.topic.min.replicas`, or to the number of available brokers if that is lower. The minimum never makes a request
-fail. `barnabas cluster grow` raises the minimum, and that must not break applications that worked before.
+Many frameworks ask for one replica by default. So the controller raises an application's replication factor to
+`barnabas.topic.min.replicas`. If too few brokers are available for that minimum, the controller uses the number of
+available brokers as the minimum. Otherwise a working application could start to fail after `barnabas cluster grow` has
+increased the setting.
 
 Counterpart: ReplicationControlManager and the topic handlers of ControllerApis (KIP-4, KIP-195, KIP-464, KIP-516,
 KIP-525).

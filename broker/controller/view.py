@@ -72,8 +72,9 @@ class ConfigRules(ListRules, Protocol):
     def inherited_value(
         self, resource: ConfigResource, key: str, broker: Mapping[str, str], cluster: Mapping[str, str]
     ) -> str | None:
-        """Returns the value that a topic or broker inherits if it does not set `key` itself. None stands for the
-        built-in default."""
+        """Returns the value that a topic or broker inherits if it does not set `key` itself. Returns None if only the
+        built-in default applies.
+        """
         ...
 
     def validate(
@@ -205,8 +206,7 @@ class ControllerResult(NamedTuple, Generic[Response_co]):
 
 
 class ActiveController(Protocol):
-    """The part of the controller that its own components, such as the broker sessions and the periodic tasks, may
-    use."""
+    """The controller's interface for its components, such as the broker sessions and the periodic tasks."""
 
     @property
     def is_active(self) -> bool: ...

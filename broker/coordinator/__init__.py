@@ -12,6 +12,6 @@ acknowledged and then truncated.
 A broker that is cut off from the network does not learn that another broker has become the coordinator. Its writes do
 no harm, because they are never committed. But it could return stale offsets, and a transaction would then process
 records twice. So before a coordinator returns stable offsets (`require_stable`), it confirms that it still leads the
-shard's partition. Either of two things confirms this: all in-sync replicas have just fetched, or the active controller
-commits a record (`broker/cluster/metadata_freshness.py`).
+shard's partition. A recent fetch from every in-sync follower is normally proof enough. Without that proof, the broker
+checks with the active controller that the broker's metadata is up to date (`broker/cluster/metadata_freshness.py`).
 """

@@ -1,7 +1,7 @@
 """The child processes of a node, which run this program with an internal command.
 
-The child's standard input is a socket. It carries messages both ways (`common/channel.py`), and its end of file tells
-each side that the other has exited.
+The child's standard input is a socket, which carries messages both ways (`common/channel.py`). When either process
+exits, the other process reads end-of-file from the socket.
 """
 
 from __future__ import annotations

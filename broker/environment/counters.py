@@ -52,7 +52,7 @@ def sum_histograms(histograms: Sequence[DurationHistogram]) -> DurationHistogram
 class RequestStats:
     """Request statistics of one API.
 
-    The durations divide a request's time as follows:
+    There is a histogram for each of these durations:
 
     - `queue`: from the arrival of the request's last byte until its handler starts.
     - `local`: from then until the handler returns.
@@ -148,9 +148,10 @@ class TopicStats:
     bytes_in: int = 0
     bytes_out: int = 0
     debugging_bytes_out: int = 0
-    """The part of `bytes_out` that brokers fetched, rather than consumers.
+    """The part of `bytes_out` that was fetched with Kafka's debugging replica id (-2).
 
-    Brokers make such fetches to repair a log or measure consumer lag.
+    These fetches do not come from consumers. Brokers use that id to repair a log or to measure consumer lag. The
+    command line uses it to show how replicas differ.
     """
     bytes_rejected: int = 0
     converted: int = 0

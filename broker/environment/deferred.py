@@ -2,16 +2,16 @@
 
 An asyncio future runs its callbacks in the next loop iteration, so each link in a chain of futures costs an iteration.
 A `Deferred` runs its callbacks at once, inside the call that sets the result. That suits frequent waits, such as those
-of fetches. `AnyFuture` is either kind of future. `then` chains asyncio futures where an extra iteration does not
-matter.
+of fetches. Where an extra iteration does not matter, use the function `then` to chain asyncio futures. The type
+`AnyFuture` stands for either kind of future.
 
-A `Deferred`'s callbacks may read and change any state, so they must not run while a state change is half done.
-Therefore, set a result only directly from an event loop callback, never during a state change. There is one exception:
-a result that is an encoded response may be set at any time. Its callback only writes the response to the connection.
+A `Deferred`'s callbacks may read and change any state. So never set a result in the middle of a state change: set it
+directly from an event loop callback. The one exception is a result that is an encoded response. Such a result may be
+set at any time, because its callback only writes the response to the connection.
 
-A request is *parked* when it has taken effect, and its response waits for a future
-(`broker/network/server/outcome.py`). Kafka keeps such requests in its purgatory, and the classes for them keep Kafka's
-names, `DelayedProduce` and `DelayedFetch`. Closest counterpart: DelayedOperation.onComplete.
+Some requests take effect at once, but their response has to wait for a future. Such a request is called *parked*
+(`broker/network/server/outcome.py`). Apache Kafka keeps these requests in its purgatory. Barnabas uses Kafka's class
+names for them: `DelayedProduce` and `DelayedFetch`. Closest counterpart: DelayedOperation.onComplete.
 """
 
 from __future__ import annotations
@@ -39,8 +39,11 @@ class Deferred(Generic[T]):
         self._result: Any = None
 
     def map(self, make: Callable[[T], Any]) -> Deferred[Any]:
-        """Arranges for the future result to be passed through the function `make`, which may raise. Call this at most
-        once, before the result is set."""
+        """Makes this Deferred convert its result: when a value is set, the result becomes `make(value)`.
+
+        If `make` raises, this Deferred fails with that exception. Call this method at most once, before the result is
+        set.
+        """
         assert self._make is None and not self._is_done
         self._make = make
         return self

@@ -23,10 +23,11 @@ takes about two milliseconds."""
 
 
 def collect_in_steps(roots: list[object]) -> Iterator[None]:
-    """Runs a full garbage collection, yielding between steps, and freezes the surviving objects (`gc.freeze`), so that
-    later collections skip them.
+    """Runs a full garbage collection, and yields between its steps. No other collection may run meanwhile.
 
-    Objects that were frozen earlier and have since become garbage are freed too. No other collection may run meanwhile.
+    This function examines all objects, including frozen ones (`gc.freeze`). At the end it freezes the surviving
+    objects, so that Python's ordinary collections skip them.
+
     Without the C extension, the whole collection is a single step.
     """
     gc.disable()  # The youngest generation holds the objects found so far.

@@ -35,8 +35,8 @@ OLD: Final = 2_000
 """
 FULL_COLLECTION_S: Final = 600.0
 MANY: Final = 10_000
-"""A full garbage collection is skipped if there are at least this many unfrozen objects. The objects are then frozen
-(`gc.freeze`) without a scan, so that later collections ignore them.
+"""The number of unfrozen objects at which the scheduler freezes them (`gc.freeze`) without first scanning them for
+garbage. Later collections ignore frozen objects.
 
 Scanning this many objects would take too long. It would also free little, because most of them belong to a response
 that is still in use.

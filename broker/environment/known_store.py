@@ -31,7 +31,11 @@ class KnownStore(msgspec.Struct, frozen=True, omit_defaults=True):
     """
     replaced_ms: int = 0
     metadata_records: tuple[tuple[int, int, int], ...] = ()
-    """The metadata records that this broker's latest backup points refer to, each as (offset, epoch, timestamp)."""
+    """Identifies records of the metadata log, each as (offset, epoch, timestamp).
+
+    Each backup point refers to one metadata record, which proves that this cluster owns the backup. This field has the
+    records for the latest backup points that this broker wrote (broker/backup/ownership.py).
+    """
     is_encrypted: bool = False
     """Whether the backup at this URL is encrypted. The node remembers this itself, because it could not tell from an
     object store that has been emptied."""

@@ -1,4 +1,7 @@
-"""Runs log compaction in the node's own process, for nodes with simulated or in-memory files and time."""
+"""Runs log compaction in the node's own process.
+
+This is for nodes that use a simulated or in-memory file system and clock.
+"""
 
 from __future__ import annotations
 

@@ -36,8 +36,8 @@ class LoopMonitor:
     def responsive_s(self) -> float:
         """The seconds since the event loop last stalled.
 
-        The value is 0 while this monitor's timer is overdue. An overdue timer means that the loop has just stalled. The
-        timer has not yet had a chance to record that stall.
+        The monitor records a stall when its timer fires late. Right after a stall, other code may run before the timer
+        does. So this property also checks the timer, and returns 0 if it is more than STALL_S overdue.
         """
         now_s = self._clock.monotonic()
         return 0.0 if now_s - self._due_s > STALL_S else now_s - self._stalled_s

@@ -34,16 +34,17 @@ BURST_MIN_S: Final = 20.0
 BURST_PAUSE_S: Final = 30.0
 OVERDUE_PAUSES: Final = 3
 WORKING_S: Final = 600.0
-"""How long a client's denied metadata lookups count as harmless after the client has shown that it works.
+"""How long a denied Metadata or FindCoordinator lookup counts as harmless, once the client is known to work anyway.
 
-A client shows this by sending such a lookup on a connection that also produces or fetches records. The client may
-repeat the lookup every five minutes, on connections that carry no records. This constant must therefore be longer than
-five minutes.
+A client is known to work if it sends the lookup on a connection that also produces or fetches records. The client may
+then repeat the lookup every five minutes on other connections, which carry no records. To cover these repetitions, the
+value must be longer than five minutes.
 """
 PERIOD_S: Final = 900.0
 """The unit of time for expiring rows in the table of refused requests. `kept_periods` is counted in this unit.
 
-If the setting `barnabas.lag.stuck.ms` is shorter, the setting is used instead, with a minimum of `BURST_PAUSE_S`.
+This constant is only the maximum. The actual period is the setting `barnabas.lag.stuck.ms`, clamped between
+`BURST_PAUSE_S` and this constant.
 """
 
 

@@ -15,9 +15,11 @@ FOLLOWED: Final = 64
 """The sampling interval for the send time of responses: with 64, every 64th response is timed."""
 _FIRST_WAIT_S: Final = 0.0005
 _GROWTH: Final = 8
-"""Controls how often the timer checks whether a response has been sent. The next check comes after the elapsed time
-divided by this number: with 8, a response that has waited 80 ms is checked again after 10 ms. The measured time is then
-at least as precise as the buckets of the histogram that records it."""
+"""Controls how often the timer checks whether a response has been sent.
+
+The pause between checks is `elapsed time / _GROWTH`. For example, a response that has waited 80 ms is checked again
+after 10 ms. The measured time is then at least as precise as the buckets of the histogram that records it.
+"""
 
 
 class TimedConnection(Protocol):
@@ -49,8 +51,8 @@ class ResponseSendTimer:
     ) -> None:
         """Starts timing a response. `place` is the response's sequence number among all responses of the connection.
 
-        If `place` is None, the timed response is assumed to be next after the connection's queued responses. If that
-        queue is empty, the timer records a queue time of zero.
+        Pass None for a response that is about to join the end of the connection's response queue. If that queue is
+        empty, the timer records a queue time of zero.
         """
         self._sender = sender
         self._stats = stats

@@ -51,11 +51,12 @@ class Safeguards:
     def replace(
         self, reason: Reason, details: Mapping[str, str], blockages: Mapping[str, Blockage] | None = None
     ) -> None:
-        """Sets the complete list of active safeguards for one `reason`, and ends any others with that reason. `details`
-        maps each affected subject, such as a partition, to a description.
+        """Replaces all active safeguards that have this `reason`.
 
-        Lost offsets can block a partition's readers or writers. `blockages` describes the lost offsets of each such
-        partition. The method `listed` puts these partitions before the other subjects.
+        `details` has the new safeguards. It maps each affected subject, such as a partition, to a description.
+
+        `blockages` has an entry for each partition in which lost offsets block readers or writers. These partitions
+        come first in the result of `listed()`.
         """
         for subject in [each for each in self._active[reason] if each not in details]:
             self.update(reason, subject, None)

@@ -18,7 +18,11 @@ class _Sample:
 
 
 class WindowedSum:
-    """A sum over a sliding time span. The span consists of `samples` windows, each of length `window`."""
+    """The sum of the values recorded during a sliding time span.
+
+    Values are added up in samples, and each sample covers a period of length `window`. The span is `samples` such
+    periods long. For example, `WindowedSum(10, 1.0)` sums about the last ten seconds.
+    """
 
     __slots__ = ("_samples", "_samples_max", "_span", "_window", "total")
 
@@ -44,8 +48,10 @@ class WindowedSum:
         self.total += value
 
     def expire(self, now: float) -> None:
-        """Drops the samples that are too old for the time window, and subtracts them from `total`. A sample sums up
-        several values, and is dropped only once the newest of them is too old."""
+        """Drops the expired samples, and subtracts them from `total`.
+
+        A sample expires when the last value added to it is older than the sliding time span.
+        """
         samples = self._samples
         while samples and now - samples[0].last >= self._span:
             self.total -= samples.popleft().sum

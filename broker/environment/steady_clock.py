@@ -43,8 +43,8 @@ class SteadyClock:
     def doubt(self) -> None:
         """Makes this clock accept the next jump of the system's time after only `shortest_wait_s`.
 
-        Call this method after finding that another clock is ahead of this clock. The system's time is then probably
-        wrong, and its next jump is probably a correction.
+        Call this method if there is evidence that the system's time is behind, such as a backup point with a timestamp
+        in the future. The next jump is then probably a correction.
         """
         self._is_doubted = True
 

@@ -55,8 +55,11 @@ class Lane(enum.Enum):
     CONTROL = "control"
     """Small requests: deletions, listings and checks."""
     BACKUP_CONTROL = "backup-control"
-    """Small requests to the backup's object store. They are separate from CONTROL, so that they do not wait if the
-    store for tiered storage hangs."""
+    """Small requests to the backup's object store.
+
+    Tiered storage sends its small requests through the lane CONTROL, possibly to a different store. If that store
+    hangs, this separate lane keeps the backup's requests from waiting.
+    """
 
 
 CONCURRENCY: Final = {Lane.READ: 64, Lane.COPY: 2, Lane.BACKUP: 2, Lane.CONTROL: 4, Lane.BACKUP_CONTROL: 4}

@@ -1,8 +1,8 @@
 """Decides whether the records of one group in one topic have waited too long. A pure state machine.
 
-The *lag limit* is how long an unread record may wait. A group that exceeds it is reported if the group is *watched*: it
-has its own lag limit, or it has consumed steadily for some time. This leaves out batch jobs and tests, which never
-consume steadily. A watched group need not have members, because a crashed consumer leaves none.
+The *lag limit* is how long an unread record may wait. A *watched* group is reported when its records wait longer. A
+group is watched if it has its own lag limit, or has consumed steadily for some time. This leaves out batch jobs and
+tests, which never consume steadily. A watched group need not have members, because a crashed consumer leaves none.
 
 A partition is *stalled* if unread records have waited for the lag limit, and the committed offset has not moved in that
 time. It stays stalled until one of these things happens:
@@ -55,12 +55,12 @@ class BacklogTracker:
         self._is_limit_raised = False
 
     def note_subscriptions(self, has_own_members: bool, thresholds: Thresholds, now_s: float) -> None:
-        """Records whether only a part of the group subscribes to the topic.
+        """Records whether only a part of the group subscribes to the topic. `has_own_members` is True in that case.
 
-        `has_own_members` is True if some members subscribe to the topic and others do not, as when two services share a
-        group. A rolling deployment can briefly look the same: the new version of an application drops the topic, while
-        the old members still subscribe to it. So a changed value is stored only after it has lasted for
-        `STEADY_AFTER_LIMITS` times the lag limit.
+        For example, two services may share a group but read different topics. A rolling deployment can briefly look the
+        same: the new version of an application drops the topic, while the old members still subscribe to it. So a new
+        value is stored only after it has stayed the same for a while (`STEADY_AFTER_LIMITS` * the cluster-wide lag
+        limit).
         """
         is_change = has_own_members != self.state.has_own_members
         self._subscriptions_changed_s = min(self._subscriptions_changed_s, now_s) if is_change else math.inf
@@ -98,10 +98,11 @@ class BacklogTracker:
     def _count_activity(self, positions: Collection[Position], thresholds: Thresholds, now_s: float) -> bool:
         """Returns whether the group has consumed for long enough to count as a continuously running consumer.
 
-        This method keeps a running total of the group's consuming time. Whenever it sees the group consuming, it adds
-        the interval since the previous such observation. There are two exceptions:
+        This method keeps a running total of the group's active time. The group is active if it has members, or has
+        committed offsets since it was last seen active. Each call for an active group adds the time since the group was
+        last seen active. There are two exceptions:
 
-        - After a pause longer than the lag limit, the total is reset to 0.
+        - After a pause longer than the cluster-wide lag limit, the total is reset to 0.
         - Time spent catching up on old records is not added, because a batch job does that too.
         """
         if any(each.has_members or each.commit_s > self._active_s for each in positions):

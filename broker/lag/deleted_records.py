@@ -7,8 +7,8 @@ commit skips them. Compaction is not counted, because it does not move the log s
 A loss is reported as either certain or uncertain. It is uncertain in these cases:
 
 - A member may have fetched the records before they were deleted.
-- The group has no members, so it is unknown whether a consumer ran between two commits. The records are counted as if
-  no consumer ran.
+- The group has no members. A consumer can read and commit without being a member, so it may have fetched the records
+  unnoticed. The deleted records are still counted as lost.
 """
 
 from __future__ import annotations
@@ -18,17 +18,18 @@ from typing import Final, NamedTuple
 import msgspec
 
 MARKERS_MAX: Final = 10
-"""The maximum number of unread offsets that may be deleted without being reported as lost.
+"""Up to this many deleted, unread offsets are assumed to be transaction markers, and are not reported as lost.
 
-Transaction markers have offsets too, but consumers never receive them, so deleting a marker loses nothing. Up to this
-many deleted offsets are assumed to be markers, unless a real record is known to be among them.
+Consumers never receive markers, so deleting a marker loses nothing. The assumption is dropped if a real record is known
+to be among the deleted offsets.
 """
 JUMP_STEPS: Final = 2
 """A factor for guessing whether a consumer has skipped deleted records.
 
 Suppose that records are deleted, and the group then commits an offset beyond them. The consumer has either processed
-the records before their deletion, or skipped them. The guess is based on the consumer's pace. For example, its previous
-commit advanced by 100 offsets. With a factor of 2, a deletion of more than 200 offsets then counts as skipped.
+the records before their deletion, or skipped them. The guess is based on the consumer's pace. Say that the previous
+commit advanced by 100 offsets. With a factor of 2, the consumer is assumed to have processed at most 200 offsets since
+then. If more than 200 uncommitted offsets were deleted, they all count as skipped.
 """
 
 
@@ -54,17 +55,21 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
     A transaction marker is not a real record.
     """
     is_confirmed: bool = False
-    """Whether the previous sample also found deleted offsets that the group had not committed. A loss is reported only
-    after two such samples. One sample is not enough, because Kafka Streams deletes records right after committing them.
-    A sample may see that deletion before it sees the commit."""
+    """Whether `pending` was already above 0 before the latest sample of the log start offset.
+
+    The offsets in `pending` are reported as lost only after this confirmation by a second sample. A single sample can
+    mislead: Kafka Streams deletes records right after committing them, and the sample may see the deletion but not yet
+    the commit.
+    """
     pending_to: int = 0
     settled_to: int = 0
     """The offset below which deleted records are no longer counted as lost. Those deletions were already reported, or
     happened while the group was not monitored.
     """
     step: int = 0
-    """The number of offsets by which the group's last commit advanced. It is 0 if the group was no longer behind after
-    that commit.
+    """The consumer's pace: how many offsets the group's last commit advanced, not counting skipped offsets.
+
+    The value is 0 if the group is keeping up with the producers. JUMP_STEPS is then not applied to the next commit.
     """
 
     def note_commit(self, before: int, after: int, start: int, *, is_behind: bool, had_members: bool) -> None:

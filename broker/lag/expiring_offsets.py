@@ -2,8 +2,9 @@
 
 When an offset expires, the group's lag in that partition disappears. Without this check, the stall would look resolved.
 
-The coordinator writes the same tombstone whether an offset expires or somebody deletes it. So this module uses the
-time: an offset that disappears before its expiry time was deleted, and one that disappears later has expired.
+The coordinator writes the same tombstone whether an offset expires or somebody deletes it. So this module checks when
+the offset disappeared. Before the offset's expiry time, that counts as a deletion. From then on, it counts as an
+expiry.
 """
 
 from __future__ import annotations
@@ -34,9 +35,8 @@ class ExpiringOffsets:
     def note_stalls(self, stalled: Collection[Key], list_positions: Callable[[], Mapping[Key, Position]]) -> None:
         """Records when the committed offset of each stalled partition will expire.
 
-        The new expiry times replace those from earlier calls. But if a committed offset has disappeared in the
-        meantime, its expiry time is kept. `take_expired` needs that time to tell whether the offset expired or was
-        deleted.
+        Each call discards the expiry times from earlier calls, except those of offsets that no longer exist.
+        `take_expired` still needs these times, to tell an expired offset from a deleted one.
         """
         self._due_ms = {key: due_ms for key, due_ms in self._due_ms.items() if self._is_gone(key)}
         positions = list_positions() if stalled or self._due_ms else {}
@@ -46,7 +46,8 @@ class ExpiringOffsets:
                 self._due_ms[key] = due_ms
 
     def take_expired(self, image: MetadataImage, now_ms: int) -> dict[str, int]:
-        """Returns the number of unread offsets in each topic where the group's committed offsets have expired.
+        """Finds the topics in which the group's committed offsets have expired. Returns the group's last known lag in
+        each of these topics, or 1 if that lag was 0.
 
         Each expiry is returned only once.
         """

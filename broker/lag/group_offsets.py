@@ -121,12 +121,13 @@ def read_commits(
 def find_expected(
     shard: GroupShard, group_id: str, image: MetadataImage, earlier: Mapping[str, Collection[int]]
 ) -> Iterator[tuple[TopicKey, dict[int, int]]]:
-    """Yields the partitions in which a group is expected to commit, as (topic, {partition: NO_COMMIT}).
+    """Yields the partitions that a group is expected to read, as (topic, {partition: NO_COMMIT}).
 
     These are all partitions of the subscribed topics, plus the partitions in `earlier`.
 
-    `earlier` has the partitions that were still waiting for their first commit at the previous lag sample. A group
-    whose members have crashed has no subscriptions, but is still expected to read these partitions.
+    `earlier` lists the expected partitions that had no committed offset at the previous lag sample. The list is needed
+    because a group loses its subscriptions when its members crash. A partition in `earlier` is left out if the group no
+    longer exists, or has unsubscribed from the partition's topic.
     """
     topics = image.topics.by_name
     for name in sorted(_read_subscriptions(shard, group_id)):

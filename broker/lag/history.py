@@ -27,8 +27,9 @@ class EndOffsetHistory:
         self._ends = array("q")
         self._times = array("d")
         self._known_from = 0
-        """The end offset at the oldest sample. Records below this offset already existed then, so they may have waited
-        much longer than measured.
+        """The partition's end offset at the oldest sample.
+
+        The history does not show when the records below this offset arrived. Their measured wait is only a lower bound.
         """
         self.start = 0
         """The log start offset."""
@@ -52,9 +53,10 @@ class EndOffsetHistory:
 
         `lowest_commit` is the lowest offset that any group has committed in the partition.
 
-        Returns True if some group is behind: `lowest_commit` is below the last stable offset of the previous sample.
-        Without a valid previous sample, `end` is used instead. After a True result, the caller must set `self.start` to
-        the partition's current log start offset.
+        Returns True if some group is behind, which means that `lowest_commit` is below the previous sample's last
+        stable offset. If there is no valid previous sample, `lowest_commit` is compared with `end`.
+
+        After a True result, the caller must set `self.start` to the partition's current log start offset.
         """
         is_caught_up = len(self._ends) == 1 and high_watermark == end == self._ends[0] <= lowest_commit
         if is_caught_up and not self.failures and self.unstable is None:

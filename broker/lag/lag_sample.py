@@ -25,10 +25,10 @@ def sum_positions(positions: Collection[Position], partitions: int, now_s: float
     - A partition's end offset is unknown.
     - The group has no committed offset in a partition. That partition's lag counts only the records that arrived after
       the lag monitor first saw the group.
-    - The total is above 0, and some partitions are missing from `positions`. For example, a group without members may
-      have committed in only some partitions.
+    - Some partitions are missing from `positions`. For example, a group without members may have committed in only some
+      partitions. This case does not apply to a total lag of 0.
 
-    The waiting time ignores topics that the members no longer read.
+    If the group has members, the waiting time covers only the topics that those members still read.
     """
     has_members = any(each.has_members for each in positions)
     lag, waited_s, is_lag_unknown, is_wait_unknown = 0, 0.0, False, False

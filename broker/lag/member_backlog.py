@@ -5,12 +5,12 @@ wait for longer than the lag limit, even while the member catches up at full spe
 This module recognizes the case by the member's *total lag*, the sum of the lags in all its partitions. The member is
 making progress whenever that total reaches a new low.
 
-These things reduce the total lag, but do not count as progress:
+A new low does not count as progress if it has one of these causes:
 
-- A commit of records that had waited less than half the lag limit. Otherwise a healthy partition could hide a stuck
-  one.
-- A commit in a partition where the member keeps up but commits rarely.
-- The deletion of records.
+- The member has committed recent records, which had waited less than half the lag limit. If such commits counted, a
+  healthy partition could hide a stuck one.
+- The member has committed records that only looked old. This happens if a member reads promptly but commits rarely.
+- Records were deleted.
 
 The state is kept per partition, in `Position`, so it survives rebalances and restarts of the application. Consumers
 that use `assign()` cannot be told apart, so they are treated as one member.
@@ -37,12 +37,13 @@ def track_commits(positions: Collection[Position]) -> bool:
 
     `positions` are the member's partitions. Call this after each sample, because it also updates their `above_commit`.
 
-    This check complements `note_progress`, which looks for a new low of the total lag. A new low alone can mislead,
-    because the recorded low is not always the true minimum. Until some record has waited as long as the lag limit,
-    every sample overwrites the recorded low with the current total.
+    This check complements `note_progress`, which compares the total lag with a recorded low. That comparison alone can
+    mislead. While no record has waited as long as the lag limit, each sample resets the recorded low to the current
+    total. So the recorded low can rise.
 
-    For example, a slow member's total lag is 100 after a commit, and grows to 500. The recorded low is now 500. The
-    next commit reduces the total to 200. That is a new low, although the member has fallen further behind.
+    For example, a slow member's total lag is 100 after a commit. The total then grows to 500, and the recorded low
+    rises with it. The next commit reduces the total to 200. That is a new low, although the member is further behind
+    than at its previous commit.
     """
     total = sum(each.above_commit + each.growth for each in positions)
     has_moved = any(each.last_move for each in positions)
@@ -94,8 +95,9 @@ def _begins_again(positions: Collection[Position], moved: list[Position], limit_
     This happens in two cases:
 
     - The member is not late: all its unread records have waited less than the lag limit (`limit_s`).
-    - The member has just resumed after a pause: its committed offsets stood still for at least `limit_s`. The newly
-      committed records must also have waited at least `limit_s`. An outage or a bulk import can cause such a pause.
+    - The member has just resumed after a pause, such as an outage or a bulk import. This means that its committed
+      offsets stood still for at least `limit_s`, and that it has now committed records that had waited at least that
+      long.
     """
     if all(each.longest_wait_s < limit_s for each in positions):
         return True

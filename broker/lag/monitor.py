@@ -97,8 +97,8 @@ class LagMonitor:
         """For each partition, the lowest committed offset among all groups.
 
         Only a sample that reads all groups rebuilds this mapping. Most samples are partial: they skip the unused
-        groups, which have neither members nor recent commits. A skipped group may have the lowest offset, so a partial
-        sample never raises an offset here.
+        groups, which have neither members nor recent commits. A skipped group may have the lowest offset. So a partial
+        sample can lower an offset in this mapping, but never increases one.
         """
 
     def close(self) -> None:
@@ -413,8 +413,10 @@ class LagMonitor:
     ) -> TimeLag:
         """Returns a group's lag in one partition, measured in time.
 
-        `own` has the group's lag limit, by which the lag is judged. `thresholds` has the cluster-wide lag limit. That
-        limit only decides how long after its last commit a group without members counts as active.
+        The lag is judged by the group's own lag limit, which is in `own`.
+
+        The cluster-wide lag limit, in `thresholds`, has a different use. A group without members counts as active if
+        its last commit is more recent than this limit.
         """
         now_s = self._clock.monotonic()
         waited = position.measure_wait(now_s)

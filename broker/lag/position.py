@@ -34,7 +34,7 @@ class Move(NamedTuple):
     """The time between the committed offset's previous change and this change."""
     is_backwards: bool
     earlier_wait: Age | None
-    """How long the oldest unread record had waited, measured right after the committed offset's previous change."""
+    """How long the oldest unread record had waited when the pause (`pause_s`) began."""
 
 
 class Position(msgspec.Struct, eq=False, gc=False):
@@ -68,8 +68,11 @@ class Position(msgspec.Struct, eq=False, gc=False):
     members is counted.
     """
     last_stall_s: float = 0.0
-    """How long the group was stalled (`stalled_s`) just before its committed offset last moved. A high value means that
-    the group commits rarely."""
+    """The duration of the group's previous stall.
+
+    When the committed offset moves, `stalled_s` is saved here and then reset. A high value means that the group commits
+    rarely.
+    """
     wait_after_move: Age | None = None
     trend_s: float = -math.inf
     lag_trend: LagTrend | None = None
@@ -84,18 +87,21 @@ class Position(msgspec.Struct, eq=False, gc=False):
     failed_searches: int = 0
     deleted: DeletedRecords = msgspec.field(default_factory=DeletedRecords)
     uncommitted_s: float = 0.0
-    """How long the partition has had unread records while its committed offset stood still. Unlike `idle_s`, this time
-    keeps growing after the unread records have been deleted.
+    """How long the group has left records uncommitted, without moving its committed offset.
+
+    Records still count here after retention has deleted them. That is the difference from `idle_s`.
     """
     sampled_start: int = 0
     earlier_start: int = 0
-    """The log start offset that the lag monitor read two samples ago. It is used to detect that a commit has skipped
-    deleted records.
+    """The log start offset that the lag monitor read two samples ago.
 
-    That check needs a log start offset from before the commit. Each sample reads the committed offset first, and the
-    log start offset later. Suppose that the group commits between these reads in sample 2. Sample 3 is then the first
-    to see the commit, but sample 2 has read its log start offset after the commit. Only the value from sample 1 is
-    certain to be from before the commit.
+    The monitor checks whether a new commit has skipped deleted records. For that check, it needs a log start offset
+    from before the commit. The previous sample's value may be too recent, because events can happen in this order:
+
+    1. The previous sample reads the committed offset.
+    2. The group commits.
+    3. The previous sample reads the log start offset.
+    4. The current sample sees the commit.
     """
     sampled_end: int | None = None
     sampled_wait_s: float = 0.0
@@ -114,10 +120,10 @@ class Position(msgspec.Struct, eq=False, gc=False):
     committed offset. The deletion of records does not reduce this value.
     """
     longest_wait_s: float = 0.0
-    """How long the oldest unread record had waited at the last sample.
+    """How long the oldest unread record had waited, ignoring the effect of a commit that the last sample found.
 
-    If the last sample found a new committed offset, this is the longer of two waits: the wait at the last sample, and
-    the wait at the sample before. For example, a commit cuts the wait from 300 s to 5 s. The value is then 300.
+    For example, a commit cuts the wait from 300 s in one sample to 5 s in the next sample. The value is then 300, the
+    longer of the two waits. If the last sample found no new committed offset, the value is simply that sample's wait.
     """
 
     # What that module concludes.
@@ -128,25 +134,29 @@ class Position(msgspec.Struct, eq=False, gc=False):
     total was lowest, and is 25 now. The value is then 15. It is negative if the partition's lag has shrunk.
     """
     above_commit: int = 0
-    """How much this partition's lag has grown since its consumer last committed a new offset in any partition."""
+    """How much this partition's lag has grown since its consumer's last commit.
+
+    A commit in any of the consumer's partitions resets this value to 0, unless the commit only repeats an offset.
+    """
     shrunk_s: float = -math.inf
-    """When this partition's consumer last reduced its total lag, which is the sum over all its partitions.
+    """When this partition's consumer last reduced its total lag by committing old records.
 
-    A reduction counts only if both hold:
+    The total lag is the sum over all of the consumer's partitions. A reduction counts only if the new total is below
+    both of these values:
 
-    - The total lag has reached a new low.
-    - The total lag is smaller than at the consumer's previous commit. A new low does not imply that, because the
-      recorded low is sometimes reset (see `track_commits` in member_backlog.py).
+    - The recorded low of the total lag.
+    - The total lag at the consumer's previous commit.
+
+    `track_commits` in member_backlog.py explains why the first comparison is not enough.
     """
     new_low_s: float = -math.inf
     is_member_catching_up: bool = False
     """Whether this partition's consumer is busy catching up in its other partitions.
 
-    The sign of catching up is that the consumer's total lag, summed over all its partitions, has reached a new low. The
-    new low counts only if both hold:
+    The consumer's total lag is the sum over all its partitions. This field is True if both hold:
 
-    - The low is recent: the time since then is shorter than the group's lag limit (`limit_s`).
-    - The low was reached after this partition's committed offset last moved.
+    - The total lag reached a new low less than `limit_s` ago. `limit_s` is the group's lag limit.
+    - This partition's committed offset has not moved at that time or since.
     """
 
     @property
@@ -265,12 +275,14 @@ class Position(msgspec.Struct, eq=False, gc=False):
             self.trend_s = now_s
 
     def _limit_stall(self, stalled_s: float, waited_s: float) -> float:
-        """Returns how long the group has stalled (`stalled_s`), capped at the age of the oldest unread record
-        (`waited_s`).
+        """Returns the duration of the group's stall, `stalled_s`, but normally at most `waited_s`.
 
-        The cap does not apply while retention is deleting unread records. For example, a group has stalled for two
-        hours, and retention keeps one hour of records. The oldest unread record is then only one hour old, but the
-        result is two hours.
+        `waited_s` is how long the oldest unread record has waited. A group cannot have stalled for longer than it had
+        something to read.
+
+        However, `waited_s` is too low if retention has deleted older unread records. For example, a group has stalled
+        for two hours, and retention keeps one hour of records. In such a case the result is the full `stalled_s`, as
+        long as unread records remain.
         """
         loses_records = self.committed < self.history.start and (self.is_readable or not self.skipped_to)
         return stalled_s if waited_s and loses_records else min(stalled_s, waited_s)

@@ -49,7 +49,8 @@ class SampledGroup:
         self.lost_records: dict[tuple[str, bool], int] = {}
         """The number of offsets whose records were deleted before the group read them, as found by the last sample.
 
-        The key is (topic, whether it is certain that no consumer had fetched the records).
+        The key is (topic, is_certain). `is_certain` is False if a consumer may have fetched the records before their
+        deletion.
         """
 
     def list_positions(self) -> dict[Key, Position]:

@@ -14,12 +14,12 @@ import msgspec
 from protocol.extensions.group_lag import Progress
 
 OVERDUE_FACTOR: Final = 1.5
-"""The factor that decides how long to wait for a group's lag to reach a new peak or a new low. With a factor of 1.5:
+"""How much longer than expected to wait for a group's lag to reach a new peak or a new low. With a factor of 1.5:
 
-- Suppose that the lag usually reaches a new peak every 60 s. After 90 s without a new peak, the lag counts as no longer
-  growing.
-- Suppose that the oldest unread record has waited 200 s. A group that is catching up should then reach a new low within
-  200 s. After 300 s without a new low, the lag counts as no longer shrinking.
+- A new peak is expected after the usual time between peaks. If that time is 60 s, the lag counts as no longer growing
+  after 90 s without a new peak.
+- A new low is expected within a time equal to the wait of the oldest unread record. If that record has waited 200 s,
+  the lag counts as no longer shrinking after 300 s without a new low.
 """
 
 

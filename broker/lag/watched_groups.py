@@ -58,13 +58,13 @@ class WatchedGroupStore:
             self._shards[shard] = groups
 
     def receive(self, shards: WatchedShards, own: Collection[int]) -> None:
-        """Stores the lag monitor's group state that another broker has sent, by `__consumer_offsets` partition (shard).
+        """Stores the lag monitoring state of groups, as received from another broker.
 
-        The received state of a shard normally replaces the local state.
+        `shards` has the groups of each shard (`__consumer_offsets` partition). Normally the received groups replace all
+        stored groups of their shard.
 
-        The exception is the shards in `own`, which this broker coordinates. There, groups with local state keep that
-        state. Received groups without local state are added, because another coordinator may have recorded them while
-        this broker was down.
+        `own` lists the shards that this broker coordinates. In these shards, the stored groups stay unchanged, and only
+        unknown groups are added. Another coordinator may have recorded those groups while this broker was down.
         """
         for shard, groups in shards.items():
             self._replace(shard, groups | self._shards.get(shard, {}) if shard in own else groups)

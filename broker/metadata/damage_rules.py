@@ -1,17 +1,18 @@
 """Decides how a starting node handles damage in its metadata log. `log_damage.py` gathers the facts, and carries out
 the decision.
 
-- An interrupted write among the last, unsynced records: ordinary recovery truncates the log there.
-- A damaged snapshot whose records are still in the log: the snapshot is moved out of the way.
-- Committed records are missing at the end, and there are other voters: the rest of the log stays. The node stores where
-  the log used to end, and fetches the missing records again.
-- Any other damage, and there are other voters: the whole log is moved out of the way. The node stores where the log
-  used to end, and fetches all of it again.
+- A write of the last, unsynced records was interrupted: ordinary recovery truncates the log there.
+- A snapshot is damaged, but its records are still in the log: the snapshot is moved out of the way.
+- Committed records are missing at the end, and there are other voters: the rest of the log stays. The node saves the
+  log's former end offset, and fetches the missing records again.
+- Any other damage, and there are other voters: the whole log is moved out of the way. The node saves the log's former
+  end offset, and fetches the whole log again.
 - Any other damage on the only voter: the node does not start.
 
 Two kinds of damage never count as an interrupted write:
 
-- Damage to a record that is known to be committed and synced. `committed_end.py` stores how far such records reach.
+- Damage to a record that is known to be committed and synced. These are the records below the offset that
+  `committed_end.py` stores.
 - A sector that the disk fails to read.
 """
 
@@ -144,10 +145,10 @@ def _is_recoverable(facts: DamageFacts) -> bool:
 
 
 def _may_be_unsynced(facts: DamageFacts, later: LaterBatches) -> bool:
-    """Whether it is plausible that none of the intact batches after the damage had been synced when the node stopped.
+    """Whether the intact batches after the damage may all have been unsynced when the node stopped.
 
-    A power failure can damage only unsynced data, and syncing a batch also syncs all data before it. So a single synced
-    batch after the damage rules out a power failure as the cause.
+    Only then can a power failure explain the damage. Syncing any of these batches would also have synced the damaged
+    spot before them, and a power failure cannot damage synced data.
     """
     if _has_other_voters(facts):
         return later.span_ms <= UNSYNCED_MS_MAX

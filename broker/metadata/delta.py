@@ -113,11 +113,8 @@ class MetadataDelta:
         replay(self, record)
 
     def finish_snapshot(self) -> None:
-        """Removes everything from the image that the replayed snapshot did not contain.
-
-        The state of producer ids never has to be removed: once any id has been allocated, every snapshot has that
-        state.
-        """
+        """Removes everything from the image that the replayed snapshot did not contain."""
+        # Producer ids need no removal: once any id has been allocated, every snapshot has a record for them.
         self.features().changes.finish_snapshot()
         self.cluster().brokers.finish_snapshot()
         self.cluster().controllers.finish_snapshot()

@@ -1,8 +1,8 @@
 """The effective configuration: the node's file, overridden by dynamic cluster-wide and per-broker settings.
 
-The file and the two kinds of dynamic settings are called layers. This is a metadata publisher: when a dynamic setting
-changes, it replaces the layers, and calls its listeners in the order in which they were registered. Topic settings are
-not kept here. Callers apply a topic's own settings on top of the layers.
+The file and the two kinds of dynamic settings are called layers. `DynamicConfig` receives each new metadata image, and
+updates the layers if a dynamic setting has changed. After an update, the callbacks from `add_listener` run in the order
+in which they were added. Topic settings are not kept here. Callers apply a topic's own settings on top of the layers.
 
 Counterpart: DynamicBrokerConfig (KIP-226), DynamicConfigPublisher.
 """

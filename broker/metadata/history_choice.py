@@ -32,11 +32,12 @@ class HistoryChoice(msgspec.Struct, frozen=True):
     """
 
     choices_min: int
-    """The minimum number of `barnabas keep-history` choices that the cluster's metadata must have gone through.
+    """The lowest choice count that this node accepts in the cluster's metadata.
 
-    The operator must run the command on every node. Only the run on the chosen node raises the metadata's count of
-    choices (`protocol/extensions/histories.py`). A count below this minimum shows that the operator has skipped the
-    chosen node. The node that reads this file then refuses to start.
+    The choice count says how often `barnabas keep-history` has chosen this metadata
+    (`protocol/extensions/histories.py`). The operator must run the command on every node, but only the run on the
+    chosen node raises the count. So a count below `choices_min` shows that the operator has skipped the chosen node.
+    This node then refuses to start.
     """
     raft_epoch_min: int
     """This node votes only for a candidate whose log has reached at least this Raft epoch."""
@@ -79,8 +80,9 @@ def find_kept_batch(files: ReadableFiles, log_dir: str, offset: int) -> tuple[in
     """Returns the (epoch, timestamp) of the batch at `offset` in a saved copy of the metadata log, or None if there is
     no such batch. `barnabas keep-history` saves the copy when the operator chooses to keep that log.
 
-    Each backup point names a metadata batch by its offset, epoch and timestamp. A broker may find a backup point from
-    before the operator's choice. A matching batch in the copy proves that the point was made from the chosen metadata.
+    A broker uses this to check the origin of a backup point that was written before `keep-history` ran. Each backup
+    point has the offset, epoch and timestamp of one metadata batch. If the saved copy has that batch, the point was
+    made from the metadata that the operator has kept.
     """
     path = f"{log_dir}/{KEPT_METADATA}"
     if files.exists(path):

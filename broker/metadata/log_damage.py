@@ -43,7 +43,7 @@ from storage.leftovers import base_offsets_of, segment_files
 logger = logging.getLogger(__name__)
 
 _UNWRITTEN: Final = bytes(24)
-"""Disk blocks that were never written read as zeros. So this many zero bytes in a row count as such a block."""
+"""A run of zeros that is long enough to be taken for an unwritten disk block. Such blocks read as zeros."""
 
 
 def read_intact_snapshot(files: Files, directory: str, snapshot_id: OffsetAndEpoch) -> list[ControlRecord] | None:

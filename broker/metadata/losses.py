@@ -32,8 +32,11 @@ logger = logging.getLogger(__name__)
 RECENT_MS: Final = 86_400_000
 """How long a partition's data loss counts as recent.
 
-A consumer may still commit a position from before the loss, so group coordinators check offset commits for this long.
-The node also keeps reporting its corrections, such as rewound offsets, for this long after the last correction.
+During this time, group coordinators check offset commits, because a consumer may still commit a position from before
+the loss.
+
+The same duration applies to the node's report of corrections, such as rewound offsets. The report is cleared once the
+newest correction is this old.
 """
 LOG_DELAY_S: Final = 3.0
 """After a data loss, the node collects its corrections for this long, and then logs them in one line.
@@ -53,8 +56,9 @@ class Adjustment(Enum):
 
 
 class Losses:
-    """The possible data losses that the metadata records for each partition. `listeners` are called with the partitions
-    that have a new loss.
+    """Keeps each partition's possible data losses, as listed in the cluster metadata.
+
+    When partitions get a new loss, each function in `listeners` is called with these partitions.
     """
 
     def __init__(self, node_id: int, clock: Clock) -> None:
@@ -70,7 +74,7 @@ class Losses:
         self._timer: asyncio.TimerHandle | None = None
 
     def of(self, topic: str, partition: int) -> tuple[Loss, ...]:
-        """Returns the possible data losses that the metadata records for a partition, oldest first."""
+        """Returns a partition's possible data losses, oldest first."""
         partitions = self.by_topic.get(topic)
         return partitions.get(partition, ()) if partitions else ()
 

@@ -6,10 +6,10 @@ The loader calls the publishers in the order in which node.py installs them. The
     unsupported     stops a node that cannot serve the metadata
     cache           comes before all publishers that read it
     authorizer      loads the ACLs before any request is served with this metadata
-    configuration   changes before anything that uses it is created
+    configuration   applies changed settings, before later publishers create anything that uses them
     quotas          applies client quotas
     revocation      closes the connections of deleted users
-    on a broker     coordinators resign, replicas change, coordinators are elected, the registration is checked
+    broker only     in this order: resign coordinators, update replicas, elect coordinators, check the registration
     snapshots       writes an image that all of the above have seen
     controller      completes the requests that waited for this offset, whose effects are now visible on this node
 
@@ -41,9 +41,10 @@ class LoaderManifest(NamedTuple):
 
 
 LongWork: TypeAlias = Callable[[], Awaitable[None]]
-"""Work that a metadata publisher returns to the loader, because it is too long for one iteration of the event loop. The
-type is a function rather than a coroutine object. A coroutine would never be awaited if the loader closed before the
-work started.
+"""An async function with which a metadata publisher finishes work that is too long for one event loop iteration.
+
+The publisher returns the function, and the metadata loader calls it. The loader may be closed before that call. If the
+publisher returned a coroutine object instead, that coroutine would then never be awaited.
 """
 
 

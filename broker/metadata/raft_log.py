@@ -2,7 +2,7 @@
 (`raft/log.py`).
 
     __cluster_metadata-0/
-      00000000000000000000.log .index .timeindex     segments, as of any partition
+      00000000000000000000.log .index .timeindex     segments, as in any partition
       leader-epoch-checkpoint  partition.metadata  quorum-state
       .barnabas-committed                            a lower bound of the committed offset (`committed_end.py`)
       00000000000000000000-0000000000.checkpoint     written by formatting: voters and kraft.version
@@ -16,10 +16,10 @@ Unlike Kafka, this log rolls its active segment at each new snapshot, so that al
 deleted whole. A snapshot that was fetched from the leader replaces the whole log.
 
 After a crash, recovery has to check the records that may not have been synced. A node syncs records before it writes a
-snapshot of them. So recovery can usually begin at the newest snapshot's end offset. That is not safe if the snapshot
-was fetched from the leader, because the crash may have left the old log in place. So recovery begins there only if a
-non-empty segment starts at or after that offset. Otherwise it reads the whole log. That also happens if nothing was
-appended since the snapshot, and for a log that Kafka wrote.
+snapshot of them. So recovery can usually begin at the newest snapshot's end offset. But a snapshot may also be fetched
+from the leader, and a crash may then leave the old, unsynced log in place. To rule that out, recovery looks for a
+non-empty segment that starts at or after the snapshot's end offset. Without such a segment, recovery reads the whole
+log. It therefore also reads the whole log if nothing was appended since the snapshot, or if Kafka wrote the log.
 
 Startup removes unfinished snapshots, and snapshots from before the beginning of the log. Counterparts in Kafka:
 KafkaRaftLog, FileRawSnapshotWriter, FileRawSnapshotReader, MetadataLogConfig (KIP-630).

@@ -30,7 +30,7 @@ OwnGeneration = Callable[[], str]
 class OtherGenerationError(ConnectionError):
     """The peer's data comes from a different backup restore than this node's.
 
-    The error message is worded to follow the peer's name, which the caller prepends: "has the data of ...".
+    The error message begins with "has the data of ...". The caller puts the peer's name in front of the message.
     """
 
 

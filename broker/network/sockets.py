@@ -37,9 +37,10 @@ def bind_all(host: str | None, port: int) -> list[socket.socket]:
     A host of None binds every interface, in both address families if available. Port 0 picks a free port. For a host
     name, all of its addresses are bound, because clients try each in turn.
 
-    Only one of these addresses has to be available: the address on which Apache Kafka would listen. That is the host's
-    first IPv4 address, if it has any. If that address cannot be bound, this function raises an OSError that names it.
-    Other unavailable addresses are skipped, because /etc/hosts often lists ::1 on a system without IPv6.
+    One of these addresses is required: the address on which Apache Kafka would listen. That is the host's first IPv4
+    address, if it has any. If the required address cannot be bound, this function raises an OSError that names the
+    address. Any other address is skipped if it is unavailable, because /etc/hosts often lists ::1 on a system without
+    IPv6.
     """
     if host in (None, "", _ANY_V4):
         try:
@@ -87,7 +88,7 @@ def start_listening(sockets: Iterable[socket.socket], backlog: int) -> None:
     Between `bind_all` and this call, another program can bind the same port and start listening first. In that case
     this function raises the same OSError as `bind_all` does for a port in use.
 
-    uvloop could start the listening too, but it would close the sockets without reporting that error.
+    Calling `listen` is not left to uvloop, because uvloop would close the sockets without reporting that error.
     """
     for each in sockets:
         try:

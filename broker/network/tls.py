@@ -132,10 +132,10 @@ class TlsTransport(asyncio.BufferedProtocol):
             self._create_session(server_name)
         self._raw: asyncio.Transport | None = None
         self._lost_socket: object = None
-        """The socket, while this TLS layer calls `connection_lost` on the Kafka connection above it. Otherwise None.
+        """The socket of a connection that has just been lost. None at all other times.
 
-        Without TLS, `connection_lost` can still get the socket from `get_extra_info`. This field makes the same
-        possible with TLS.
+        This TLS layer reports the loss by calling `connection_lost` on the Kafka connection above it. That method may
+        ask for the socket with `get_extra_info`, as it can without TLS. This field holds the socket during the call.
         """
         self._is_secured = False
         self._is_paused = False

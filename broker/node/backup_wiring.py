@@ -49,9 +49,9 @@ def new_backup_service(
 ) -> BackupService:
     """Creates the broker's backup service, or raises StartupError if the backup URL is invalid.
 
-    `freshness` checks that this node's metadata is up to date. Do not share that object with other components. A backup
-    first collects log offsets, and then needs metadata that is newer than those offsets. A shared object could give the
-    backup the result of an older check, started by another component.
+    `freshness` checks that this node's metadata is up to date. The backup service needs its own instance. A backup
+    first collects log offsets, and the metadata check must start after that. With a shared instance, the backup could
+    get the result of a check that another component had started earlier.
     """
     try:
         location = parse_url(config.barnabas_backup_url or "")

@@ -25,11 +25,11 @@ logger = logging.getLogger(__name__)
 METADATA_DELAY_S: Final = 1.0
 FIRST_INTERVAL_S: Final = 3.0
 FIRST_PHASE_S: Final = 20.0
-"""How long a broker that is cut off from the cluster closes its client connections especially often.
+"""The length of the first phase after a broker is cut off from the cluster.
 
-A cut-off broker closes these connections regularly, to make the clients look for other brokers. At first it does so
-every `FIRST_INTERVAL_S`, and after this time every `INTERVAL_S`. This time is long enough for other brokers to take
-over the partitions, if they can.
+A cut-off broker closes its client connections regularly, to make the clients look for other brokers. It closes them
+every `FIRST_INTERVAL_S` during the first phase, and every `INTERVAL_S` afterwards. The phase is long enough for other
+brokers to take over the partitions, if they can.
 """
 INTERVAL_S: Final = 10.0
 
@@ -78,8 +78,10 @@ class ClientRedirect:
         """Whether the connection is from another node or from a command such as `doctor`.
 
         When this broker is cut off from the cluster, it closes its clients' connections to make them try other brokers.
-        Nodes and commands need this particular broker, so their connections normally stay open. The exception is a
-        network connection with a waiting request, such as a Fetch that waits for new records.
+        Nodes and commands need this particular broker, so their connections normally stay open.
+
+        `_close_connections` still closes an internal network connection while a request is waiting on it. An example is
+        a Fetch that waits for new records.
         """
         is_inter_broker = connection.listener_name in ("", self._services.config.inter_broker_listener_name)
         return is_inter_broker and connection.client_software_name == SOFTWARE_NAME

@@ -1,8 +1,8 @@
 """Formats empty directories as the log directories of a node.
 
-    __cluster_metadata-0/      in the metadata directory:
-      00000000000000000000-0000000000.checkpoint    the voters, feature levels and users to begin with
-    meta.properties            in each: cluster, node, and an id of its own
+    __cluster_metadata-0/      only in the metadata directory
+      00000000000000000000-0000000000.checkpoint    a snapshot with the initial voters, feature levels and users
+    meta.properties            in every directory; holds the cluster id, the node id and the directory id
 
 The files are created in the order shown. meta.properties is written once everything else is durable, so its presence
 marks a directory as formatted. If formatting is interrupted earlier, it is repeated. The metadata directory is

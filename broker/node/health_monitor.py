@@ -53,8 +53,8 @@ class HealthMonitor:
         """The log directories whose disks are known to be failing. Maps each path to the last time at which a write or
         sync was slow in that directory.
 
-        The controller can declare this broker so impaired that it must leave its ISRs. During that time, every
-        directory with a slow disk is added here. A directory is removed once its disk has not been slow for a while.
+        A directory is added if its disk is slow while the controller requires this impaired broker to leave its ISRs. A
+        directory is removed once its disk has not been slow for a while.
         """
         self._log_throttle = LogThrottle(LOG_INTERVAL_S)
         self._jobs = PeriodicJobs()
@@ -160,9 +160,9 @@ class HealthMonitor:
     def _check_disks(self) -> bool:
         """Reacts to slow disks. Returns whether any disk is stalled or is in `_failing_disks`.
 
-        A disk is stalled if it has made no progress on a write or sync for a while. Follower replicas on such a disk
-        stop fetching if they must sync every record (see `suspend_synced`). If a disk is stuck long enough to count as
-        hung (`DiskHealth.is_hung`), an error is logged.
+        A disk is stalled if it has made no progress on a write or sync for a while. This method suspends fetching for
+        the followers on a stalled disk that have flush.messages=1 (see `suspend_synced`). If a disk is stuck long
+        enough to count as hung (`DiskHealth.is_hung`), an error is logged.
         """
         disks = self._describe_disks()
         for disk in disks:
@@ -191,8 +191,9 @@ class HealthMonitor:
         """Whether this broker's metadata may be outdated, because both the quorum leader and this broker's followers
         have been silent for a while.
 
-        The silence must last roughly as long as the fastest possible failover of this broker's partitions.
-        `_is_cut_off` is a similar check that normally requires a longer silence.
+        The quorum leader must have been silent for half the broker session timeout. That is roughly the shortest time
+        in which this broker's partitions can fail over. `_is_cut_off` is a similar check that normally requires a
+        longer silence.
         """
         is_silent = self._raft.leader_silence_s >= self._services.config.broker_session_timeout_ms / 1000 / 2
         return is_silent and self._has_lost_followers()

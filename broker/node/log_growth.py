@@ -80,7 +80,7 @@ class LogGrowth:
         self._headroom = 0.0
         self._limited_growth = 0
         self.earliest_full_in_s = 0.0
-        """A lower bound for the seconds until the disk is full, if the last day's traffic continues."""
+        """The disk will not be full for at least this many seconds, if traffic stays as it was during the last day."""
 
     def add_log(self, name: Hashable, sample: LogSample) -> None:
         if (history := self._logs.get(name)) is None:

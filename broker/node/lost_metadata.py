@@ -1,12 +1,15 @@
 """Detects log directories that have topics but no metadata log.
 
 Such directories come from a ZooKeeper-mode broker, or from a node that has lost its metadata log. If a new cluster were
-created on them, it would know none of the topics, and mark them all as stray. Apache Kafka does that. Here the node
-refuses to format the directories or to start, and prints instructions.
+created on them, it would know none of the topics, and mark them all as stray. Apache Kafka does that. Barnabas instead
+stops with an error that has instructions. The check depends on the node's role:
 
-A broker-only node may still start, because its controllers may know the topics. That is the case in the last step of a
-ZooKeeper migration. A node with directories from a ZooKeeper-mode broker is checked later in its startup, as soon as it
-has the controllers' metadata. If that metadata has none of the node's topics, the startup fails.
+- A controller is checked before it formats its directories or starts (`problem_with_lost_metadata`).
+- A broker-only node skips that check, because its controllers may know the topics. For example, they do in the last
+  step of a ZooKeeper migration.
+
+Directories from a ZooKeeper-mode broker get another check later in the startup, once the node has the controllers'
+metadata. If that metadata has none of the node's topics, the startup fails (`problem_with_unknown_topics`).
 """
 
 from __future__ import annotations
@@ -40,11 +43,10 @@ _NAMED_MAX = 3
 def problem_with_lost_metadata(
     config: NodeConfig, directories: Iterable[str], files: Files, *, begins_quorum: bool = False
 ) -> str | None:
-    """Checks whether a controller may start although its directories have topics but no metadata log. Returns an error
-    message if the start is refused, and otherwise None.
+    """Returns an error message if a controller must not start without its metadata log, and otherwise None.
 
-    The start is normally allowed, because the other controllers may still have the metadata. It is refused in three
-    cases:
+    The check concerns only a controller whose directories have topics but no metadata log. Such a controller may
+    normally start, because the other controllers may still have the metadata. It must not start in three cases:
 
     - The cluster has only this node.
     - A directory comes from a ZooKeeper-mode broker.

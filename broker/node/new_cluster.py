@@ -5,11 +5,11 @@ A controller without metadata does not start an election until it has seen that 
 others, and follows a leader. So if only one controller has lost its disk, it rejoins the running cluster without a
 restore.
 
-A single node that is both broker and controller has a weaker rule. Once formatted, it may start empty in spite of a
-backup, but it is then not allowed to write to that backup.
+The rule is weaker for a single node that is both broker and controller. After its disk has been formatted, such a node
+may start empty although a backup exists. The node is then not allowed to write to that backup.
 
-Even a single node must wait if the backup lists several brokers. Some of those brokers may still be running, and would
-stop if they received this node's empty metadata.
+The weaker rule does not apply if the backed-up cluster had several brokers. Some of those brokers may still be running,
+and would stop if they received this node's empty metadata.
 """
 
 from __future__ import annotations
@@ -44,11 +44,13 @@ _REMEDY: Final = (
 async def allow_new_cluster_without_backup(
     url: str, config: NodeConfig, quorum: QuorumMember, environment: Environment
 ) -> None:
-    """Allows a controller without metadata to create a new cluster, once it is clear that there is no backup to
-    restore.
+    """Checks that there is no backup to restore at `url`, and then allows this controller to create a new cluster.
 
-    While there is a backup, or while its store cannot be read, the check is repeated. The checks stop early if the node
-    receives metadata from other controllers. Raises StartupError for an invalid URL.
+    This function is for a controller without metadata. If a backup exists or the store cannot be read, the function
+    waits and checks again. It stops waiting if the node receives metadata from other controllers. The module's
+    docstring describes the weaker rule for a single node.
+
+    Raises StartupError for an invalid URL.
     """
     try:
         location = parse_url(url)

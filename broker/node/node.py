@@ -125,8 +125,10 @@ class Node:
         *,
         gateway: Gateway | None,
     ) -> None:
-        """Creates a node without starting it. Pass `security` if the caller has already created that object, in order
-        to report configuration errors early.
+        """Creates a node without starting it.
+
+        By default, the node creates its own `NodeSecurity` when it starts. A caller that wants to report configuration
+        errors earlier can create that object itself, and pass it as `security`.
         """
         self.gateway = gateway
         self._config = config

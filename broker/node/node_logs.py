@@ -71,8 +71,8 @@ class NodeLogs:
     async def open(self, down: AsyncExitStack) -> None:
         """Locks the log directories, and reads the cluster id, node id and directory id stored in each.
 
-        If the metadata directory is outside log.dirs, the release of its lock is registered with `down`. `close`
-        releases the other locks.
+        `close` unlocks the directories in log.dirs. A metadata directory outside log.dirs is unlocked by a callback,
+        which this method adds to the exit stack `down`.
         """
         config, environment = self._config, self.environment
         await environment.executor.run(self.directories.open)

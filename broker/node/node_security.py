@@ -55,8 +55,10 @@ FILE_KEYS: Final = ("ssl.keystore.location", "ssl.truststore.location")
 
 
 class _SecuredListener:
-    """The security state for a listener that uses TLS or SASL. This node may listen on it, connect to it on other
-    nodes, or do both."""
+    """The security state for a listener that uses TLS or SASL.
+
+    This node may use the listener for incoming connections, for outgoing connections to other nodes, or for both.
+    """
 
     def __init__(self, name: str, properties: dict[str, str]) -> None:
         self.name = name
@@ -68,8 +70,8 @@ class _SecuredListener:
         """A function that loads the TLS keys and certificates with which this node connects to controllers. It is set
         only on the controller listener.
 
-        A broker-only node calls this function. A controller does not need to, because it has already loaded the keys in
-        order to accept connections on this listener.
+        Only a broker-only node needs this function. A controller accepts connections on this listener, so it reuses the
+        keys that it has loaded for those connections.
         """
         self.controller_state: TlsState | None = None
         """The TLS keys and certificates with which the node connects to controllers."""
@@ -172,8 +174,11 @@ class NodeSecurity:
             secured.incoming.check(secured.incoming.tls_state, is_between_brokers=True)
 
     def _guard_controller_listener(self) -> None:
-        """Enables an extra check when certificates are reloaded: the new ones must still let this node connect to the
-        controllers. Apache Kafka has no such check."""
+        """Turns on an extra check for later certificate reloads. The check rejects new certificates with which this
+        node could not connect to the controllers.
+
+        Apache Kafka has no such check.
+        """
         if self.to_controllers.tls() is None or is_single_node(self._config):
             return
         secured = self._secured[self._config.controller_listener_names[0]]

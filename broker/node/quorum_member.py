@@ -322,9 +322,9 @@ class QuorumMember:
     def _register_controller(self) -> None:
         """Registers the controller as soon as the metadata.version is known.
 
-        On a node that is also a broker, the first metadata image is published only after the broker has registered.
-        This method does not wait for that image. The controller and the broker then register at about the same time,
-        and one disk sync can cover both records.
+        This method does not wait for the first metadata image. On a node that is also a broker, that image appears only
+        after the broker has registered. By not waiting, the controller registers at about the same time as the broker,
+        so one disk sync can cover both records.
         """
         if self._registrar is None or self._registrar.has_begun:
             return

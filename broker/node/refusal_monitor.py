@@ -26,9 +26,9 @@ if TYPE_CHECKING:
     from broker.security.origin import Origin
 
 CRASH_PERIODS: Final = 4
-"""The node keeps reporting a crash for this many periods. Older crashes are ignored.
+"""How long the node keeps reporting a crash, as a multiple of `PERIOD_S` (`broker/environment/refusals.py`).
 
-A period normally lasts 15 minutes (`PERIOD_S` in `broker/environment/refusals.py`).
+That unit is normally 15 minutes, so a crash is reported for an hour.
 """
 _REGISTRY_ADDRESS: Final = "127.0.0.1"
 _MECHANISMS: Final = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER", "GSSAPI")
@@ -111,8 +111,8 @@ class RefusalMonitor:
         """If `key` stands for a failed login, returns the iteration counts of that user's SCRAM credentials, by
         mechanism. Returns None for any other kind of refused request.
 
-        `barnabas doctor` uses the result to tell how the user's password was set, and so which command to suggest for
-        resetting it.
+        The iteration count shows whether Barnabas generated the password or someone set it by hand. `barnabas doctor`
+        suggests a different command for resetting the password in each case.
         """
         if key.kind is not RefusalKind.LOGIN:
             return None

@@ -13,14 +13,15 @@ A missing or unreadable file proves nothing. A failed disk may have dropped cach
 broker removes the file, and does not write it again during this run.
 
 The file also has the broker epoch of the run that it describes. The controller accepts the proof only if the broker's
-last registration has that same epoch. For example, the power fails during run 1, and run 2 is killed before it
-registers. Run 3 must then prove that run 1 lost nothing. A proof about run 2 would hide the power failure.
+last registration has that same epoch. For example, the power fails during run 1. Run 2 is killed before it registers,
+so the last registration is still from run 1. Run 3 then needs a proof about run 1. A proof about run 2 would say
+nothing about the records lost in the power failure.
 
 A starting broker can be killed at any point, so it writes the file up to three times:
 
 | when                                       | what the broker writes                                        |
 |--------------------------------------------|---------------------------------------------------------------|
-| before it removes the clean shutdown file  | that the previous shutdown was clean, if it was               |
+| before it removes the clean shutdown file  | a note of the clean shutdown (skipped after a crash)          |
 | after log recovery                         | the previous run's facts, and the logs that have lost records |
 | after it has registered                    | its new broker epoch, and the current id of the page cache    |
 
@@ -185,8 +186,8 @@ class RunStateFile:
         """Returns the logs that provably lost no records, or None if the previous run left no usable run state file.
         Call this once the logs are recovered.
 
-        `shortened` lists the logs that are already known to have lost records. All losses that are found are written to
-        the run state file. If this start is killed, the next one then reaches the same result.
+        `shortened` lists the logs that are already known to have lost records. This method writes all losses to the run
+        state file. So the losses are still known if the broker is killed during startup and starts again.
         """
         # The file is rewritten only after a topic's setting has changed, so the setting must agree with it.
         synced = set(filter(self._is_synced, image.topics.by_name))
@@ -348,8 +349,8 @@ class RunStateFile:
     def _remove(self) -> None:
         """Removes the run state file from each log directory where that is possible.
 
-        The file may stay on a failed disk. That is harmless: the next start trusts the files only if every log
-        directory has one, and the working directories no longer do.
+        The file may stay on a failed disk. That is harmless, because the file is gone from the healthy disks. At the
+        next startup, the broker trusts the file only if every log directory has it.
         """
         for directory in (*self._directories.online, *self._directories.offline):
             with suppress(OSError):

@@ -5,13 +5,15 @@ conversion creates these files:
 
     meta.properties.migrated      the directory's identity; meta.properties stays unchanged (storage/identity.py)
     partition.metadata            the topic id, for each log that lacks one because it predates Kafka 2.8
-    __cluster_metadata-0/         with the snapshot of the old cluster's metadata
+    __cluster_metadata-0/         the snapshot of the old cluster's metadata; only in the metadata directory
     migrated-metadata             the snapshot's name; marks the directory as converted
 
-The conversion first writes meta.properties.migrated in all directories. It then finishes one directory at a time, and
-creates the other files in the order shown. The metadata directory comes last, so its `migrated-metadata` marks the
-whole conversion as complete. An interrupted conversion is repeated. Until the migration is final, the old Kafka broker
-can still start on the directories.
+The conversion has two passes over the directories. The first pass writes meta.properties.migrated. The second pass
+creates the other files, in the order shown. The metadata directory comes last, so its `migrated-metadata` marks the
+whole conversion as complete.
+
+An interrupted conversion is repeated. Until the migration is final, the old Kafka broker can still start on the
+directories.
 """
 
 from __future__ import annotations
@@ -115,13 +117,12 @@ def _lost_disk_advice(config: NodeConfig) -> str:
 def _directory_id(files: Files, config: NodeConfig, cluster_id: str, directory: str) -> Uuid | None:
     """Returns the id for a log directory that is migrated from a ZooKeeper cluster.
 
-    The first case that applies decides:
+    The first case that applies gives the result:
 
-    1. An earlier start has stored an id in the directory. That id is returned.
-    2. The old broker used the directory. The result is the directory's id in the migrated metadata.
-
-    Otherwise the result is None, and the caller must generate a fresh id. The controller expects no replicas in a
-    directory with a fresh id.
+    1. An earlier start has stored an id in the directory: that id.
+    2. The old broker used the directory: the directory's id in the migrated metadata.
+    3. The directory is new: None. The caller must generate a fresh id. That id is not in the migrated metadata, so the
+       controller will not expect any replicas in the directory.
     """
     beside = f"{directory}/{MIGRATED_META_PROPERTIES}"
     if files.exists(beside):

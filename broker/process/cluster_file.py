@@ -7,9 +7,9 @@ before the schemas are checked, because the schema registry may need them.
 
 A broker may delay reporting ready while the file is being applied:
 
-- If the cluster has no user topics, it counts as new, and the broker waits until the file is applied. This holds even
-  if an earlier, failed start has already formatted the directories. Otherwise a restart could make the cluster ready
-  without the file.
+- If the cluster has no user topics, it counts as new, and the broker waits until the file is applied. Formatted
+  directories do not make a cluster count as old. A failed first start may have formatted them, and the next start must
+  still wait for the file.
 - If the cluster has user topics but this broker has none, the broker waits for one attempt, even if that attempt fails.
 - If this broker has user topics, it never waits, so that a bad file cannot keep data offline.
 
@@ -176,8 +176,10 @@ class ClusterFile:
         """Waits until the cluster file must be compared with the cluster again.
 
         An edit of the file always ends the wait. If the cluster does not match the file, the wait also ends when the
-        metadata changes, or after `RETRY_MAX_S`. The timeout is there for schema changes: they are not in the metadata,
-        and this broker may have no replica of the schema registry's topic.
+        metadata changes, or after `RETRY_MAX_S`.
+
+        The timeout is needed because this broker cannot watch for schema changes. Schemas are stored in the schema
+        registry's topic, and this broker may have no replica of that topic.
         """
         clock = self._environment.clock
         differs, expiry_s = _state_of(report) is not ApplyState.APPLIED, clock.monotonic() + RETRY_MAX_S

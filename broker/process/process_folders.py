@@ -33,10 +33,13 @@ def problem_without_processes(config: NodeConfig, files: Files) -> str | None:
 
 
 def problem_with_processes(first: NodeConfig, files: Files, *, begins_quorum: bool = False) -> str | None:
-    """Returns an error message if the directories contain data from a node without `--processes`.
+    """Returns an error message if the nodes must not start with `--processes`, otherwise None.
 
-    `first` is the first node's configuration. `begins_quorum` means that the operator has declared that node an initial
-    voter of a new quorum.
+    The start is refused if the directories contain data from a node that ran without `--processes`. It may also be
+    refused if the directories have topics but no metadata log. `problem_with_lost_metadata` decides that second case,
+    and explains `begins_quorum`.
+
+    `first` is the first node's configuration.
     """
     folders = _directories(first)
     if not any(_is_formatted(files, folder) for folder in folders):

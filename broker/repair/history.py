@@ -55,9 +55,9 @@ class Difference(msgspec.Struct, frozen=True, gc=False):
     search_offsets: dict[int, int] = {}
     """How far this log has been compared with each other replica: the next offset to compare, by broker id.
 
-    The comparison starts once the replicas' records at `offset` match again, and runs up to `search_end`. If another
-    differing record is found, the comparison pauses until that record matches too. These offsets are kept during the
-    pause, so that no part of the log is skipped.
+    Once the replicas agree at `offset` again, the broker searches for further differences, up to `search_end`. If it
+    finds a differing record, the search pauses until the replicas agree on that record. This field keeps the search's
+    progress during the pause, so that no part of the log is skipped.
     """
 
     @property
@@ -120,9 +120,9 @@ class History(msgspec.Struct):
     choices: Choices = ()
     """For each partition whose replicas have differed, the operator's latest choice of which records to keep.
 
-    The backup may hold the records of a rejected replica, and uses the choice to find that out. This can happen much
-    later, for example if the backup was disabled for a while or reset to an earlier state. So a choice is stored as
-    long as its topic exists.
+    The backup may hold the records of a rejected replica. The backup coordinator needs the choice to detect that. It
+    may need the choice much later, for example if the backup was disabled for a while or reset to an earlier state. So
+    a choice is kept until its topic is deleted.
     """
 
     def recent_repairs(self, now_ms: int) -> list[Repair]:

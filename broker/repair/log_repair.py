@@ -245,7 +245,7 @@ class LogRepair:
     async def compare_gap(self, peers: Peers) -> None:
         """Checks whether other replicas have the same gap in their offsets as this log.
 
-        If so, compaction may have left the gap, and it is no longer reported as missing records.
+        A gap that other replicas share may come from compaction. Such a gap is no longer reported as missing records.
         """
         log = self._log
         gap = self._log.missing
@@ -255,8 +255,8 @@ class LogRepair:
             log.damage.confirm_gap(gap, log.log_start_offset)
 
     async def accept_lost_start(self) -> None:
-        """If the files of the log's first segments are gone, accepts that loss and moves the log start offset past
-        them.
+        """Accepts the loss of any segment files at the start of the log, by moving the log start offset past those
+        segments.
         """
         log = self._log
         if count_lost_first_segments(log) and log.segments_owner is None:
@@ -345,11 +345,12 @@ class LogRepair:
         return self._replica.state.is_leader or self._replica.state.is_follower_in_isr
 
     async def _fill(self, segment: Segment, defects: Sequence[Defect], peers: Peers) -> str:
-        """Replaces the segment with a repaired copy, if other replicas can supply the batches for at least one of its
-        damaged parts (`defects`).
+        """Replaces the segment with a copy in which the damaged parts (`defects`) are filled from other replicas.
 
-        If the batches for some parts are unavailable, this returns the reason for the last of those parts. Otherwise it
-        returns an empty string.
+        The segment is left unchanged if no part can be filled, or if its offset gaps may come from compaction.
+
+        Returns an error message if the batches for a part could not be fetched, and otherwise an empty string. If
+        several parts fail, only the last message is returned.
         """
         log = self._log
         problem = ""
@@ -388,8 +389,10 @@ class LogRepair:
         """Whether the gaps in the log's offsets may come from compaction, although the topic is no longer compacted.
 
         For example, a topic is compacted for a while, and then compaction is turned off. A replica that is added later
-        copies the leader's log with its gaps, and does not know their cause. If it filled the gaps from a less
-        compacted replica, deleted values could come back without their tombstones.
+        copies the leader's log with its gaps, and does not know their cause.
+
+        Such gaps must not be filled. Another replica may still have old values that the leader's compaction has
+        removed. Copying from that replica could bring back deleted values without their tombstones.
         """
         log = self._log
         if await self._lane.run(shows_compaction, log.segments):

@@ -33,9 +33,10 @@ class OfflineLeaders:
         self._manager = manager
         self._assign_directory = assign_directory
         self._requested: dict[tuple[Uuid, TopicPartition], Uuid] = {}
-        """The partitions whose leadership this broker has asked to give up, until the metadata shows the change.
+        """The partitions for which this broker has requested a new leader. An entry stays until the metadata shows the
+        new leader, or until this broker withdraws the request.
 
-        Each maps to the id of the directory that really holds the replica.
+        Each partition maps to the id of the directory that really holds the replica.
         """
 
     def hand_over(self) -> None:

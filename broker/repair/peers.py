@@ -1,7 +1,7 @@
 """Fetches committed batches from the other replicas of a partition.
 
 A follower's ordinary fetch must go to the leader, but the leader may be the damaged replica. So these fetches carry the
-replica id of Kafka's debugging tools, which any replica answers, even a replica on an Apache Kafka broker.
+special replica id that Kafka's debugging tools use. Any replica answers such a fetch, even on an Apache Kafka broker.
 """
 
 from __future__ import annotations
@@ -67,13 +67,15 @@ class Peers:
         """Fetches the offsets from `offset` to `end_offset` from other replicas, and yields lists of batches.
 
         For each part of the range, the brokers in `ids` are asked in order. Without `allows_gaps`, every offset must be
-        fetched, or NoSourceError is raised. With `allows_gaps`, offsets may be missing in these cases:
+        fetched, or NoSourceError is raised. With `allows_gaps`, the result may leave out offsets in three cases:
 
-        - The log is not compacted, and all brokers lack the offsets. A gap on one broker is not enough, because that
+        - The log is not compacted, and every broker in `ids` lacks the offsets. Every broker is asked, because a single
           broker may have lost the records.
-        - The log is compacted, and the first broker lacks the offsets. Such gaps are normal, and batches from several
-          replicas should not be mixed. So the next broker is asked only where the first broker's log is damaged.
+        - The log is compacted, and the first broker in `ids` lacks the offsets. Such gaps are normal after compaction.
         - The other replicas are damaged at these offsets too. The offsets are then yielded as a `range`.
+
+        In a compacted log, batches from several replicas should not be mixed. So a later broker is asked only for
+        offsets at which the earlier brokers' logs are damaged.
 
         If offsets cannot be fetched for any other reason, NoSourceError is raised.
         """
@@ -113,7 +115,7 @@ class Peers:
                 yield batches
 
     async def compare(self, local: RecordBatch) -> bool:
-        """Compares an intact local batch with the same offsets on an in-sync replica.
+        """Checks that an in-sync replica has the same records as the intact batch `local`, at the same offsets.
 
         Returns True if the records are equal, and False if no replica could be read. Raises OtherRecordsError if the
         records differ.

@@ -3,17 +3,17 @@
 There are two kinds of copy:
 
 - `LogRecopy` is for a follower that has missed tombstones or transaction markers, which the leader has since removed.
-  The follower is out of sync during the copy, and its old log is deleted afterwards.
+  This happens after a follower's disk was restored from an old snapshot. If that follower simply caught up, it would
+  keep deleted keys and open transactions forever. `broker/replication/removed_tombstones.py` finds such followers. The
+  follower is out of sync during the copy.
 - `DifferentLogRecopy` is for a follower whose records differ from the leader's, after the operator has chosen to keep
-  the leader's records. The follower stays in sync during the copy, and its old log is kept as a stray log.
+  the leader's records. The follower stays in sync during the copy.
 
-`LogRecopy` is needed after a follower's disk was restored from an old snapshot. If that follower simply caught up, it
-would keep deleted keys and open transactions forever. `broker/replication/removed_tombstones.py` finds such followers.
-If the old log also differs from another replica, it is kept as a stray log instead of being deleted.
+An election may still need the old log. So the swap waits until the copy is synced and has reached the leader's high
+watermark. After the swap, the old log is kept as a stray log if its records differ from another replica's. Otherwise
+the old log is deleted.
 
-An election may still need the old log. So that log is kept until the copy is synced and has reached the leader's high
-watermark. The copy's folder is named like a deleted log, so the next start of Barnabas or Apache Kafka removes an
-unfinished copy.
+The copy's folder is named like a deleted log, so the next start of Barnabas or Apache Kafka removes an unfinished copy.
 """
 
 from __future__ import annotations
@@ -37,11 +37,12 @@ logger = logging.getLogger(__name__)
 
 PAUSE_S: Final = 0.2
 JOIN_WAIT_S: Final = 10.0
-"""How long `DifferentLogRecopy` waits for a follower to join the ISR, before it gives up the end of the old log.
+"""How long `DifferentLogRecopy` waits before it replaces a follower's old log with a shorter copy.
 
 The wait begins when the copy has reached the leader's high watermark, but is still shorter than the old log. The old
 log's extra records may be valid, and just not committed yet. In that case the follower joins the ISR within this time,
-and the copying continues until the copy has those records too. Otherwise the shorter copy replaces the old log.
+and the copying continues until the copy has those records too. If the follower is in neither the ISR nor the ELR after
+the wait, the shorter copy replaces the old log.
 """
 
 ReplaceLog = Callable[[Replica, Log, Callable[[], bool]], Awaitable[bool]]
@@ -110,8 +111,9 @@ class LogRecopy:
     def _is_complete(self, copy: Log, high_watermark: int) -> bool:
         """Whether the copy may replace the old log.
 
-        Reaching the leader's high watermark is not enough, because a leader that has just started can report one that
-        is too low. So the copy must also reach the end of the old log.
+        Reaching the leader's high watermark is not enough, because a leader that has just started can report a high
+        watermark that is too low. So the copy must also reach the end of the old log. `DifferentLogRecopy` overrides
+        this rule, and can accept a shorter copy.
         """
         return copy.log_end_offset >= max(high_watermark, self._removed_end, self._old.log_end_offset)
 
@@ -163,8 +165,8 @@ class DifferentLogRecopy(LogRecopy):
     leader relies on it to keep them. So at the end the follower pauses fetching, and appends those later records from
     its old log to the copy.
 
-    That is safe for the records that arrived after the copying began. They came from the same leader in the same epoch,
-    so they cannot differ from the leader's.
+    Only records that arrived after the copying began are taken from the old log. They came from the current leader in
+    the current epoch, so they cannot differ from the leader's records.
     """
 
     def __init__(self, manager: ReplicaManager, replica: Replica, replace_log: ReplaceLog, known_offset: int) -> None:

@@ -4,7 +4,8 @@ With that command, the operator chooses whose records to keep after replicas hav
 the leader, and the brokers get a request:
 
 - A follower replaces its log with a copy of the leader's (`recopy.py`).
-- The leader of a tiered partition looks for chosen records that tiered storage may lack, and saves them in a stray log.
+- The leader of a tiered partition compares its log with tiered storage. If records may be missing from tiered storage,
+  the leader saves a copy of them in a separate folder.
 
 The operator's choice is stored, but the progress of a copy is not. After a restart, either the old log or the complete
 copy is in place, and the command repeats its request.

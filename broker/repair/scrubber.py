@@ -1,9 +1,10 @@
 """The scrubber: reads all segments of this broker in turn, at a limited rate, and hands those that look damaged to the
 repair service.
 
-Internal topics come first. An unfinished pass over the segments resumes after a restart. A segment that cannot be read
-is skipped, and its log is reported until a later pass has read the whole log. The scrubber's reads also give the
-digests with which `comparison/` compares the replicas.
+Internal topics come first. An unfinished pass over the segments resumes after a restart. If a segment cannot be read,
+the scrubber skips it and reports the log as not fully checked. The report stays until a later pass has read the whole
+log. While reading, the scrubber also computes digests of the records. The package `comparison/` uses these digests to
+compare the replicas.
 """
 
 from __future__ import annotations
@@ -140,9 +141,9 @@ class Scrubber:
     def _will_read(self, name: TopicPartition) -> bool:
         """Whether a scrub is running here and has not finished the partition `name` yet.
 
-        A scrub on another broker may ask this broker for the partition's digests, to compare the replicas. While the
-        result is True, that scrub may be told to ask again later. All brokers read the partitions in the same order, so
-        two scrubs never wait for each other.
+        To compare the replicas, a scrub on another broker asks this broker for the partition's digests. If the local
+        scrub has yet to compute them, this broker may tell the other broker to ask again later. All brokers read the
+        partitions in the same order, so two scrubs never wait for each other.
         """
         return self._is_running and (self._last_read is None or _order(*name) > _order(*self._last_read))
 

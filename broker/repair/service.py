@@ -75,8 +75,9 @@ def _has_impossible_epoch(replica: Replica) -> bool:
 
 
 def _describe_accepted(log: Log) -> str:
-    """Describes the offset ranges that the log has lost for good, and whose loss has been accepted. Ranges below the
-    log start offset are left out.
+    """Describes the lost offset ranges that the broker has given up repairing. The log continues without these ranges.
+
+    Ranges below the log start offset are left out.
     """
     losses = [each for each in log.damage.accepted if log.log_start_offset <= each.end_offset]
     return "; ".join(f"the partition continues without {each}" for each in losses)
@@ -125,11 +126,12 @@ class RepairService:
         self._gaps: set[tuple[TopicPartition, int]] = set()
         self._missing: dict[str, str] = {}
         self.differences: dict[Replica, int] = {}
-        """For each replica, the offset at which a repair found that this replica and another have different, intact
-        records.
+        """The suspected differences between this broker's replicas and those of other brokers, as an offset per
+        replica.
 
-        Such a difference is only suspected. The `comparison` package tries to confirm it by reading the record from
-        both replicas, and stores it if it is confirmed. The entry here is then removed.
+        A repair adds an entry when two replicas seem to hold different records at one offset, although neither record
+        is damaged. The `comparison` package then reads the record from both replicas. If that confirms the difference,
+        the package stores the difference, and the entry here is removed.
         """
         self._is_stopped = False
         self.repairs = 0
@@ -171,7 +173,10 @@ class RepairService:
             self.request(replica, base_offset)
 
     def request(self, replica: Replica, *base_offsets: int) -> None:
-        """Schedules a repair attempt for the replica, which first verifies the segments with these base offsets."""
+        """Schedules an attempt to repair the replica.
+
+        The attempt begins by verifying the segments that start at `base_offsets`.
+        """
         case = self._cases.setdefault(replica, _Case())
         case.suspects.update(base_offsets)
         if case.attempt is None and not self._is_stopped:

@@ -1,11 +1,11 @@
-"""Decides which logs may continue automatically after they have lost their first or last segments
-(storage/damage/lost_ends.py).
+"""Decides whether a log with missing segments may continue automatically. The segments may be missing at the log's
+start or at its end (storage/damage/lost_ends.py).
 
-A loss of the last segments is accepted only while the node starts. Consumer offsets and transactions may refer to the
-lost records, and must then be adjusted. That adjustment begins with the broker's registration:
+A loss at the end is accepted only while the node starts. Consumer offsets and transactions may refer to the lost
+records, and must then be adjusted. The broker's registration triggers that adjustment:
 
-1. When the broker registers, it lists the logs that have lost no records (broker/node/run_state.py).
-2. The log with the lost segments is not on that list, so the controller records a data loss.
+1. In its registration, the broker lists its complete logs (broker/node/run_state.py).
+2. A log that has lost its end is not on that list, so the controller records a data loss.
 3. The coordinators adjust transactions and consumer offsets, as they do after a power failure.
 """
 
@@ -61,8 +61,10 @@ def select_acceptable(
 
 
 def accept_lost_ends(directories: LogDirectories, lost_ends: Mapping[Log, range], now_ms: int) -> None:
-    """Makes each log skip the offsets that it has lost at its end, so that new records get higher offsets. Blocks on
-    the disk, and must run before any replica uses the logs.
+    """Lets each log in `lost_ends` continue without its lost last segments. New records get offsets above the lost
+    range, so no offset is used twice.
+
+    Blocks on the disk, and must run before any replica uses the logs.
     """
     for log, lost in lost_ends.items():
         accept_lost_end(log, lost, now_ms)

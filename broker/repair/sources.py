@@ -32,8 +32,9 @@ class Source(NamedTuple):
     of_log: Content
     broker_id: int
     compacted_holes: list[Defect]
-    """The damaged ranges of the local log that the other replica (this source) has probably compacted. It has fewer
-    records than offsets in these ranges.
+    """The damaged offset ranges of the local log in which the source has fewer records than offsets.
+
+    The source has probably compacted these ranges.
     """
 
 

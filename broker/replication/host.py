@@ -61,15 +61,17 @@ class ReplicaHost(Protocol[R]):
 
 
 class IdleReader(Protocol):
-    """A fetch session's entry for a replica that has nothing new to read. Fetches skip that replica until `wake` is
-    called.
+    """A fetch session's entry for a partition in which the consumer or follower has nothing new to read.
+
+    The session's fetches skip this broker's replica of the partition until `wake` is called.
     """
 
     def wake(self, has_records: bool = False) -> None:
-        """Ends the replica's idle state, so that the session's fetches no longer skip the replica.
+        """Makes the session's fetches read the replica again, instead of skipping it.
 
-        If one of the session's fetches is already waiting for data, new records in this replica can now complete that
-        fetch too.
+        A fetch of the session may be waiting for data right now. That fetch starts to watch the replica as well.
+        `has_records` says that the replica already has new records, so the waiting fetch may be able to complete at
+        once.
         """
 
     def wake_if_outdated(self) -> None: ...
@@ -77,11 +79,10 @@ class IdleReader(Protocol):
     def on_high_watermark(self) -> None: ...
 
     def note_fetches(self) -> None:
-        """Adds the fetches that have skipped the idle replica to the replica's statistics.
+        """Updates the replica's fetch counter with the fetches that have skipped the replica since the previous call.
 
-        A fetch that skips a replica does not update the replica's fetch counter. This method adds all such fetches
-        since its previous call. If the fetches came from a follower, the method also updates that follower's last fetch
-        times.
+        Such fetches do not update the counter themselves. If they came from a follower, this method also updates that
+        follower's last fetch times.
         """
 
 

@@ -22,8 +22,9 @@ from protocol.ids import Uuid
 from protocol.internal_topics import COORDINATOR_TOPICS
 
 STATUS_PARTITIONS_MAX: Final = 60
-"""The most partitions without a leader that the broker's recovery status lists. Even with the longest topic names, this
-many fit into one string of a DescribeConfigs response.
+"""The maximum number of leaderless partitions in the broker's recovery status.
+
+The status must fit into one string of a DescribeConfigs response, even with the longest topic names.
 """
 
 

@@ -44,17 +44,18 @@ A leader still answers such a fetch with one batch and the partition's offsets. 
 the follower from the ISR at once, so that producers need not wait for it.
 """
 JOIN_WAIT_S: Final = 0.25
-"""How long the high watermark waits for a follower that is about to join the ISR, counted from when the follower was
-last caught up.
+"""How long the high watermark normally waits for a follower that is about to join the ISR. The wait is counted from
+when the follower was last caught up.
 
-A follower with long intervals between its fetches gets more time (`JOIN_WAIT_ROUNDS`). The argument `wait_max_s` of
-`FollowerState.join_deadline_s` caps the wait, even below this value.
+A follower with long intervals between its fetches gets more time (`JOIN_WAIT_ROUNDS`). In every case, the wait is
+capped by the argument `wait_max_s` of `FollowerState.join_deadline_s`.
 """
 JOIN_WAIT_ROUNDS: Final = 3
-"""How long the high watermark waits for a follower that is about to join the ISR. The unit is the interval between the
-follower's fetches. The wait is at least `JOIN_WAIT_S`.
+"""How long the high watermark waits for a follower that is about to join the ISR, as a multiple of the interval between
+the follower's fetches. See also `JOIN_WAIT_S`.
 
-One interval covers the follower's last fetch, one covers its next fetch, and one is a safety margin.
+The wait is counted from when the follower was last caught up. With a busy leader, that is the time of the follower's
+second-to-last fetch. The next fetch is due two intervals after that time. The third interval is a safety margin.
 """
 
 
@@ -69,10 +70,10 @@ class FollowerState:
     last_fetch_s: float = NEVER_S
     last_caught_up_s: float = NEVER_S
     round_s: float = 0.0
-    """The time between the follower's last two fetches while the follower keeps pace with the leader. Otherwise 0.
+    """The time between the follower's last two fetches, if the follower is exactly one fetch behind the leader.
 
-    A follower keeps pace if it lacks some records, but only those that the leader has appended since the follower's
-    previous fetch.
+    Such a follower lacks only the records that the leader has appended since the follower's previous fetch. The value
+    is 0 if the follower is fully caught up, or is further behind.
     """
     previous_round_s: float = 0.0
     broker_epoch: int | None = None
@@ -137,11 +138,11 @@ class FollowerState:
         return self.last_caught_up_s + min(wait_s, wait_max_s)
 
     def begin_join(self, now_s: float) -> None:
-        """Marks a follower that joins the ISR as caught up now, which gives it the full replica.lag.time.max.ms to
-        reach the log end.
+        """Treats the follower as caught up at `now_s`. Called when the leader proposes to add the follower to the ISR.
 
-        So far, the follower has only reached the high watermark, which may be far behind the log end. Without this
-        mark, the follower could be removed from the ISR again immediately.
+        So far, the follower has only reached the high watermark, which may be far behind the log end offset. This call
+        gives the follower the full replica.lag.time.max.ms to reach the log end offset. Otherwise the follower could be
+        removed from the ISR again immediately.
         """
         self.last_caught_up_s = max(self.last_caught_up_s, now_s)
 
@@ -430,9 +431,9 @@ class Partition:
         """Returns a new ISR to propose, without `follower`, whose disk is full. Returns None if the follower cannot be
         removed now.
 
-        The ISR never shrinks below min.insync.replicas here. That would not help producers, because such a small ISR
-        rejects writes with acks=all. Instead, the follower stays in the ISR for replica.lag.time.max.ms, and can still
-        be elected leader.
+        The follower is not removed if the ISR would fall below min.insync.replicas. Such a small ISR rejects writes
+        with acks=all, so producers would gain nothing. Instead, the follower stays in the ISR for
+        replica.lag.time.max.ms, and can still be elected leader.
         """
         if follower.broker_id not in self.maximal_isr:
             follower.last_caught_up_s = NEVER_S  # It is not about to join.

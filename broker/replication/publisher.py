@@ -23,8 +23,8 @@ A missing log is normally created empty. But in these cases its records may stil
 instead:
 
 - A log directory is offline, and may hold the log.
-- The log was the only in-sync replica, and its log directory was removed from `log.dirs`. Kafka creates an empty log in
-  another directory, and serves that log from the second start on.
+- The log was the only in-sync replica, and its log directory was removed from `log.dirs`. (Apache Kafka instead creates
+  an empty log in another directory, and serves the empty log after one more restart.)
 - The log was the only in-sync replica, and its folder has disappeared from the log directory.
 
 Counterpart: ReplicaManager.applyDelta, BrokerMetadataPublisher, TopicConfigHandler, LogManager's stray detection.
@@ -70,12 +70,15 @@ from storage.log_setup import is_damaged_topic_id
 logger = logging.getLogger(__name__)
 
 CHANGED_AT_ONCE: Final = 64
-"""The number of replicas that get new roles or settings in one step. After each step, the publisher checks whether to
-yield to the event loop.
+"""The most replicas that get new roles or settings at once, without yielding to the event loop.
+
+A change that affects more replicas is applied in time slices.
 """
 SCANNED_AT_ONCE: Final = 500
-"""The number of changed partitions that are searched for this broker's replicas in one step. After each step, the
-publisher checks whether to yield to the event loop.
+"""The most changed partitions that the publisher scans at once, without yielding to the event loop.
+
+The scan finds the partitions that have a replica on this broker. If more partitions have changed, the scan runs in time
+slices.
 """
 CREATED_AT_ONCE: Final = 50
 """How many logs one executor call creates."""
@@ -94,7 +97,7 @@ AssignDirectory = Callable[[Uuid, int, Uuid], None]
 
 
 class _LocalPartition(NamedTuple):
-    """A partition of which the metadata assigns a replica to this broker."""
+    """A partition that has a replica on this broker, according to the metadata."""
 
     topic_partition: TopicPartition
     topic_id: Uuid
@@ -156,8 +159,10 @@ class ReplicaPublisher:
         """Whether a change of the node's configuration affects topics and has not been applied to the replicas yet."""
 
     def reconfigure(self, layers: ConfigLayers) -> None:
-        """Takes the node's changed configuration. If it changes the settings of any topic, the replicas are updated
-        later, when this publisher gets the same metadata change.
+        """Stores the node's new configuration, without updating the replicas yet.
+
+        The new configuration may change the default settings of topics. The replicas get those settings when this
+        publisher applies its next metadata change.
         """
         self._layers = layers
         self._directories.are_strays_logs = layers.effective.barnabas_compatible_release is not None
@@ -421,9 +426,12 @@ class ReplicaPublisher:
         """Whether a log without a topic id may hold the records of a deleted topic of the same name. The caller renames
         such a log as stray, as Kafka does.
 
-        A new log's topic id is not safely on disk until the log's first flush. So a crash before that flush can lose
-        the id but keep the records. While the node is down, the topic may be deleted and recreated. The result is
-        therefore True for a log that has records, was never flushed, and was not shut down cleanly.
+        The result is True if the log has records, was never flushed, and was not shut down cleanly. Such a log can
+        arise as follows:
+
+        1. The node crashes before the log's first flush, which would have synced the topic id. The records survive, but
+           the id is lost.
+        2. While the node is down, the topic is deleted and created again.
         """
         never_flushed = partition_log.recovery_point == 0 and not self._directories.of(partition_log).had_clean_shutdown
         return never_flushed and partition_log.log_end_offset > 0
@@ -585,10 +593,11 @@ class ReplicaPublisher:
     # Deleted and stray logs.
 
     def _is_side_of_difference(self, name: TopicPartition, topic_id: Uuid) -> bool:
-        """Whether this broker must keep a replica's log after the replica was reassigned to another broker.
+        """Whether a replica was reassigned away from this broker while its records are known to differ from another
+        replica's.
 
-        The log must be kept if its records are known to differ from another replica's. The operator may still want
-        these records, but can also allow the deletion (`Replica.discardable_epoch`).
+        This broker must then keep the log, because the operator may still want its records. The result is False if the
+        operator has allowed the deletion (`Replica.discardable_epoch`).
         """
         manager, key = self._manager, (topic_id, name.partition)
         replica = manager.find_by_id(*key)

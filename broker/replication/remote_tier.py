@@ -136,8 +136,10 @@ class RemoteTier(Protocol):
         ...
 
     async def remote_prefix(self, replica: Replica, leader_id: int, leader_epoch: int, log: Log) -> RemotePrefix | None:
-        """Returns the log's remote part, which a follower should skip instead of fetching it. Returns None if the
-        leader has all records locally.
+        """Returns the first part of the leader's log, which is in remote storage. A follower skips this part, and
+        fetches only the later records.
+
+        Returns None if the leader's local log has all records that the follower still needs.
 
         `log` is the replica's log, or a new copy that will replace it. Raises ApiError or OSError.
         """

@@ -8,7 +8,7 @@ So whenever a follower fetches from below the stored offset, the leader includes
 follower's reaction depends on its own log:
 
 - If the log is empty, the follower stores the leader's offset, and appends the fetched records.
-- If the follower began to copy the log from scratch after the leader's removal, it appends the fetched records.
+- If the follower began to copy the log from scratch after the tombstones were removed, it appends the fetched records.
 - Otherwise the follower may have missed tombstones, and copies the log again (`broker/repair/recopy.py`).
 
 The stored offset is made durable before the compacted segment replaces the old one. Apache Kafka and earlier Barnabas
@@ -47,11 +47,11 @@ class _Removal(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The partition's leader epoch when the tombstones were removed. After an unclean election, a later epoch may have
     new records at the same offsets, and the removal does not apply to those."""
     is_copied: bool
-    """Whether this log is an unfinished copy from scratch that began after the leader had removed the tombstones.
+    """Whether the follower is still copying this log from scratch, and began after the tombstones were removed.
 
-    Normally, a follower whose log ends below `end_offset` must copy the log again. It may have an old record for a key,
-    and will never get the tombstone that deletes that key. A copy that began after the removal has no such old records,
-    so it may continue.
+    Normally, a follower must copy the log again if its log ends below `end_offset`. The follower may have an old record
+    for a key, and will never get the tombstone for that key. But if this flag is set, the follower has never fetched
+    such old records, and so may continue.
     """
 
 
@@ -74,8 +74,8 @@ class RemovedTombstones:
         self._stored: dict[_Key, _Removal] = {}
         self._lock = asyncio.Lock()
         self.outdated: dict[Replica, int] = {}
-        """This broker's follower replicas that have missed removed tombstones, and so must copy their logs again. Maps
-        each replica to the leader epoch in which the problem was detected.
+        """This broker's follower replicas that must copy their logs again, because the leader removed tombstones before
+        these replicas had fetched them. Maps each replica to the leader epoch in which the problem was detected.
         """
 
     def end_offset(self, replica: Replica) -> int:
@@ -120,12 +120,13 @@ class RemovedTombstones:
         self._removals = {key: each for key, each in self._removals.items() if key[0] in topics}
 
     def admit_records(self, replica: Replica, leaders_end_offset: int) -> bool:
-        """Returns whether a follower that is behind the leader's removal of tombstones may append fetched records.
+        """Returns whether a follower may append fetched records, although the leader has removed tombstones that the
+        follower has not fetched.
 
         The leader has removed tombstones up to `leaders_end_offset`, and the follower's log ends below that offset. The
-        result is True if the follower's log is empty, or if the follower began to copy it from scratch after the
-        removal. Otherwise the follower may have missed tombstones. It is then added to `outdated`, and must copy the
-        log again.
+        result is True if the follower's log is empty, or if the follower began to copy the log from scratch after the
+        tombstones were removed. Otherwise the follower may have missed tombstones. It is then added to `outdated`, and
+        must copy the log again.
         """
         if replica.log.is_empty:
             self.record_copy(replica, leaders_end_offset)

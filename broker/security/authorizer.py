@@ -263,8 +263,10 @@ class Authorizer:
     ) -> None:
         """Logs the denials of one request, a few in each iteration of the event loop.
 
-        `refused` maps each denied resource name to the number of times that the request names it. If too many denials
-        would be waiting to be logged, this request gets a single line with the number of its denials.
+        `refused` maps each denied resource name to the number of times that the request names it.
+
+        At most `UNLOGGED_MAX` denials may wait to be logged. If this request's denials do not fit, a single log line
+        reports their number instead.
         """
         if self._unwritten + len(refused) > UNLOGGED_MAX:
             requested = f"{origin.principal} is Denied operation = {operation.name} from host = {origin.client_host}"

@@ -52,9 +52,9 @@ _RESERVED: Final = {
 }
 """The cluster's internal topics and the schema registry's group.
 
-If a client is denied access to one of them, the denial is not reported as a problem. The report would advise the
-operator to grant the access, which ordinary clients should not have. If the schema registry itself is denied access,
-the registry reports that.
+Ordinary clients should not have access to these resources. So a denial for one of them is not reported as a problem,
+because such a report advises the operator to grant access. The schema registry does need access, but it reports its own
+denials.
 """
 
 
@@ -67,9 +67,9 @@ def is_relevant(api_key: int, operation: Operation, resource: ResourceType, name
 
 
 def is_optional(api_key: int, operation: Operation) -> bool:
-    """Whether most clients keep working if a request of this API is denied this operation.
+    """Whether most clients keep working without permission for `operation` in requests of the API `api_key`.
 
-    Two operations are optional in this sense: reading a configuration, and auto-creating a topic in a Metadata request.
-    Some frameworks do depend on them.
+    This is true for reading a configuration, and for auto-creating a topic in a Metadata request. Some frameworks do
+    need these permissions, though.
     """
     return operation is Operation.DESCRIBE_CONFIGS or (api_key == apis.METADATA and operation is Operation.CREATE)

@@ -11,8 +11,8 @@ A broker's own principal needs these operations:
 
 - `cluster-action`, for requests to other brokers.
 - `create`, for the internal topics.
-- `describe`, to look up offsets. The broker needs them to compute the lag of groups, and when one of its replicas is
-  behind the leader's log start.
+- `describe`, to look up offsets. The broker looks up offsets to compute the lag of groups. It also does so when one of
+  its replicas is behind the leader's log start offset.
 
 Counterpart: AuthHelper.authorizeClusterOperation, AclEntry.authorizationError.
 """

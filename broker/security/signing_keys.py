@@ -127,11 +127,11 @@ class SigningKeys:
         return self._keys is not None
 
     def outdated(self) -> asyncio.Future[None] | None:
-        """Returns a future for reloading the token issuer's stale keys. The caller must await it before checking a
-        token.
+        """Starts reloading the token issuer's keys if they are stale, and returns a future for the reload. The caller
+        must await the future before checking a token.
 
-        Returns None if a token can be checked now: either the keys are not stale, or logins may use stale keys
-        (`RefreshPolicy.is_awaited` is False).
+        Does nothing and returns None if the keys are fresh or have never been loaded. The same applies if logins may
+        use stale keys (`RefreshPolicy.is_awaited` is False).
         """
         is_old = self._refreshing.is_awaited and self.is_known and self._monotonic() >= self._next_s
         return self._refresh() if is_old else None

@@ -183,8 +183,8 @@ def check_to_controllers(old: TlsState, new: TlsState) -> None:
     This node does not know the controllers' stores, and assumes that they equal `old`. So the check simulates a TLS
     handshake between a node with the `new` stores and a controller with the `old` stores.
 
-    That assumption cannot be right if two nodes that both use the `old` stores would reject each other. In that case
-    the check is skipped.
+    The check is skipped if a handshake fails even with the `old` stores on both sides. The controllers must then have
+    different stores, so the simulation would prove nothing.
     """
     if not _handshake_problem(old, old) and (problem := _handshake_problem(old, new)):
         raise CredentialsError(

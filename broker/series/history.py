@@ -21,8 +21,9 @@ from protocol.extensions.series_call import GROUPS_MAX, POINTS_KEPT, TOPICS_MAX
 
 STARTS_MAX: Final = 200
 NAMES_PER_ROW: Final = 2
-"""Limits how many names the history keeps. For example, if one sample holds at most 100 topics, a factor of 2 keeps 200
-topic names. The same goes for groups.
+"""How many names the history keeps, as a multiple of the names that fit into one sample.
+
+For example, if a sample holds at most 400 topics, the history keeps 800 topic names. The same goes for groups.
 
 A sample holds only the most active topics, and these change over time. Old samples still refer to the topics that were
 active then, so more names are needed than one sample has. Beyond the limit, the least recently used names are dropped.
@@ -33,11 +34,13 @@ TIMING_TOLERANCE: Final = 0.1
 """The fraction of the sampling interval by which a sample may be early or late."""
 
 Names: TypeAlias = Mapping[str, frozenset[str] | None]
-"""Maps topic names or group names to sets of topics, for authorization.
+"""Maps each name in the history to the topics that a user must be allowed to describe, to see that name's time series.
 
-To see a group's time series, a user needs the Describe permission on the group and on every topic in its set. The set
-has the topics that the group reads, and None stands for all topics. A topic's set is empty, because Describe on the
-topic itself is enough.
+The user also needs the Describe permission on the named group or topic itself.
+
+- A group name maps to the topics that the group reads or used to read (see `Catalog.former_topics`). None stands for
+  all topics.
+- A topic name maps to an empty set.
 """
 
 
@@ -46,7 +49,10 @@ class Catalog(msgspec.Struct, frozen=True, array_like=True, tag=2):
     groups: Names = {}
     starts_ms: tuple[int, ...] = ()
     intact_since_ms: int = 0
-    """The time of the last broker start that found the series file missing or damaged."""
+    """The time since which the history has been recorded without a loss.
+
+    If a starting broker finds its series file missing or damaged, it sets this field to its start time.
+    """
     former_topics: Mapping[str, Mapping[str, int]] = {}
     """The topics that each group used to read, as {group: {topic: last minute}}.
 
@@ -57,8 +63,9 @@ class Catalog(msgspec.Struct, frozen=True, array_like=True, tag=2):
     def merge(self, later: Catalog, last_minute: int) -> Catalog:
         """Returns a new catalog that has the topic and group names of both `self` and the `later` catalog.
 
-        `last_minute` is the number of the last minute that `self` covers. If a group no longer reads a topic in
-        `later`, it counts as having read the topic until that minute.
+        `last_minute` is the number of the last minute that `self` covers. Suppose that a group reads a topic according
+        to `self`, but not according to `later`. The new catalog then lists the topic in `former_topics`, as read until
+        `last_minute`.
         """
         groups = _merge_names(self.groups, later.groups, NAMES_PER_ROW * GROUPS_MAX)
         former_topics = dict(self.former_topics)

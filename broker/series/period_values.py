@@ -76,8 +76,9 @@ class PeriodValues(msgspec.Struct, frozen=True, kw_only=True, array_like=True, g
     counted_s: float
     """The seconds that this period's counters cover, measured on the monotonic clock."""
     sizes_minute: int | None
-    """When this period's topic sizes were measured, as the number of the minute that had just ended. None if the sizes
-    were not measured.
+    """The minute at whose end this period's topic sizes were measured, or None if they were not measured.
+
+    Minutes are identified by number, as in the `number` field of a one-minute period.
     """
     brokers: tuple[int, ...]
     topics: Table

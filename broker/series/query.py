@@ -34,10 +34,10 @@ class _RowFilter:
         self._index_by_id: dict[int, int] = {}
         self._applied: tuple[bytes, set[int]] | None = None
         self._withheld_until: dict[int, float] = {}
-        """Maps a group's row id to a minute. The caller may see only the group's data from after that minute.
+        """For each group with hidden data, the last minute whose data is hidden from the caller. Keyed by row id.
 
-        A group's lag includes every topic that the group reads, even a topic that the caller may not describe. The
-        value is the last minute in which the group read such a topic, or infinity if the group still reads the topic.
+        A group's lag includes every topic that the group reads. So the lag is hidden for as long as the group read a
+        topic that the caller may not describe. The value is infinity if the group still reads such a topic.
         """
         self.partly_withheld: set[str] = set()
         self.names: list[str] = []

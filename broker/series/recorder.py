@@ -35,7 +35,11 @@ class SeriesRecorder:
         self._sampled_s = clock.monotonic()
         self._steps: Generator[None, None, None] | None = None
         self._next_minute = 0
-        """The number of the minute that begins with the sample that is being taken now."""
+        """The number of the minute to record after the current sample is finished.
+
+        For example, the sample at 12:01 covers the minute from 12:00. During that sample, this is the minute from
+        12:01.
+        """
         self._load_timer = None if persister is None else self._loop.call_later(LOAD_DELAY_S, persister.load)
         history.catalog = Catalog(starts_ms=(clock.wall_ms(),))
         self._schedule(clock.wall_ms() // history.interval_ms)

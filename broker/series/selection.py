@@ -16,7 +16,7 @@ The topics or groups with the highest scores get their own time series. A score 
 keeps its series for a while after it becomes idle.
 """
 REPLACEMENT_FACTOR: Final = 2
-"""How many times as active a topic or group must be to displace one that is already being recorded.
+"""To displace a recorded topic or group, a candidate's activity score must be higher by this factor.
 
 Only a limited number of topics and groups get their own time series. Without this margin, two topics with similar
 activity would keep displacing each other, and both series would have gaps.

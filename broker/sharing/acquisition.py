@@ -15,8 +15,8 @@ postpones a new batch until its newest timestamp is old enough by the leader's c
 
 Kafka counts every offset from the start offset to the last delivered offset toward the limit on record locks. That does
 not work with postponed records. The start offset cannot move past a postponed record, so the count would soon reach the
-limit and stop all delivery. In a group that postpones records, a record therefore counts only while it is available for
-immediate delivery, acquired, or being archived.
+limit and stop all delivery. A group that postpones records therefore counts only three kinds: acquired records, records
+that are being archived, and records that could be delivered right now.
 
 Counted this way, the limit on locks no longer bounds memory. So there is a second limit: a partition tracks at most
 RUNS_MAX ranges of records. At that limit, it delivers no new records until the oldest ones are finished.
@@ -49,7 +49,11 @@ class AcquireParams(NamedTuple):
 
     member_id: str
     batch_size: int
-    """The approximate number of new records that are tracked, and later redelivered, as one batch."""
+    """The approximate size of a delivery batch, in records.
+
+    On their first delivery, records are divided into such batches. The records of one batch are tracked together, and
+    are redelivered together.
+    """
     is_strict: bool
     """Whether the member gets at most `max_records` records (acquire mode record_limit), instead of whole batches."""
     max_records: int = 0
@@ -146,9 +150,10 @@ def acquire(
     now_s: float,
     now_ms: int,
 ) -> list[Run]:
-    """Locks records of the batches for a member, from `requested.first_offset` on. Returns the locked offset ranges.
+    """Chooses records from `batches`, and locks them for the member in `params`. Returns the locked offset ranges.
 
-    `gaps` are the offsets in the batches that have no record to deliver.
+    No record before `requested.first_offset` is chosen. `gaps` are the offsets in `batches` that have no record to
+    deliver.
     """
     if requested.last_offset >= runs.end_offset:
         _admit(runs, batches, params)

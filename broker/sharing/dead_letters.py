@@ -1,4 +1,4 @@
-"""Writes the records that a share group archives into its dead letter topic (KIP-1191).
+"""Writes to a share group's dead letter topic when the group archives records (KIP-1191).
 
 Each archived record produces a *dead letter*: a record whose headers give its origin and the reason. The key and value
 are copied if the group is configured for that. Dead letters from partition P go to partition P modulo the dead letter
@@ -150,11 +150,11 @@ class DeadLetterWriter:
 async def _find_gaps(source: SharePartition, offsets: Sequence[int]) -> set[int]:
     """Returns which of the sorted offsets have no record, and so need no dead letter.
 
-    An archived offset can lack a record for two reasons:
+    A share group can archive an offset that has no record. That happens in two ways:
 
-    - Compaction removed the record after its delivery.
-    - Apache Kafka or an older Barnabas release delivered the offset. Those brokers do not skip offsets that have no
-      record.
+    - The record was delivered, and compaction removed it afterwards.
+    - The offset had no record to begin with, but Apache Kafka or an older Barnabas release counted it as delivered.
+      Those brokers do not skip offsets without a record.
 
     If the log cannot be read at an offset, the offset is assumed to have a record.
     """

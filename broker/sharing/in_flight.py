@@ -134,7 +134,7 @@ class InFlightRecords:
     def back_off(
         self, failed: Iterable[Run], settings: ShareSettings, now_s: float, random: Callable[[], float]
     ) -> None:
-        """Postpones the redelivery of records whose delivery has failed, by the group's backoff.
+        """Makes records wait for the group's backoff time after a failed delivery.
 
         Ranges in `failed` that are not available for redelivery are skipped.
         """
@@ -218,8 +218,8 @@ class InFlightRecords:
 def largest_timeout(expired: Iterable[Run], now_ms: int) -> LockTimeout:
     """Summarizes the records whose locks have just expired, for diagnostics.
 
-    The records may have been acquired by several fetches. The summary covers only the fetch with the most expired
-    records. It gives the number of those records, and the fetch's `max_records`.
+    The records may have been acquired by several fetches. This function picks the fetch that acquired the largest
+    number of them. The summary has that number, and the fetch's `max_records`.
     """
     counts: Counter[tuple[str, int, int]] = Counter()
     for run in expired:
@@ -250,7 +250,10 @@ def _ranges(batch: AcknowledgementBatch, start_offset: int) -> Iterator[_Range]:
 
 
 def are_well_formed(batches: Iterable[AcknowledgementBatch], *, may_renew: bool) -> bool:
-    """Whether both hold: the batches are in offset order, and each offset has a known acknowledgement type."""
+    """Whether the batches are in offset order, and give each offset a valid acknowledgement type.
+
+    The type RENEW is valid only with `may_renew`.
+    """
     previous, highest = -1, RENEW if may_renew else REJECT
     for batch in batches:
         kinds = batch.acknowledge_types

@@ -192,8 +192,10 @@ class SharePartitionManager:
                     group.find(partition_id)
 
     def shutdown(self) -> None:
-        """Closes all share partitions, which ends their waiting fetches. Record locks are not released, since they are
-        not stored, and so end with the leadership anyway.
+        """Closes all share partitions, which ends their waiting fetches.
+
+        Record locks need not be released. They exist only in memory, and disappear when this broker stops leading the
+        partition.
         """
         self._is_shut_down = True
         self._close_all()

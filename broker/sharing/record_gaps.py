@@ -33,10 +33,10 @@ class GapFinder:
         self._known: dict[LogBatch, list[range]] = {}
 
     def find(self, batches: Sequence[LogBatch], read: Read, wait: bool) -> tuple[int, list[range]]:
-        """Finds the offsets in the batches that have no record.
+        """Finds the gaps in the batches: the offsets that have no record.
 
-        The search stops at the first damaged batch. Returns (the number of intact batches before it, the offset ranges
-        without records in these batches, in order).
+        Returns (number of batches searched, gaps as sorted offset ranges). The search stops before the first damaged
+        batch, so it may not cover all batches.
 
         If `wait` is False, raises BlockingIOError instead of reading the disk or decoding records.
         """

@@ -50,17 +50,15 @@ class Run(msgspec.Struct, gc=False, eq=False):
     state: RecordState
     delivery_count: int
     batch: range
-    """The offset range of the delivery in which this run's records were first sent to a member.
+    """The offset range that this run had when it was created, before any split.
 
-    The whole range is also redelivered together, even if it has since been split into several runs.
+    The runs that are split from it keep the same `batch`, and are normally redelivered together.
     """
     member_id: str = ""
     acquired_ms: int = 0
     lock_end_s: float = 0.0
     max_records: int = 0
-    """The record limit of the ShareFetch that last acquired these records. `member_id`, `acquired_ms` and `lock_end_s`
-    describe the same delivery.
-    """
+    """The `max_records` limit of the ShareFetch request that last acquired these records."""
     due_s: float | None = None
     """When these records may be delivered, if a backoff or a delivery delay has postponed them. Otherwise None."""
     is_rejected: bool = False

@@ -1,8 +1,8 @@
 """Serves one ShareFetch request: acquires records from its partitions in order, or waits until some are available.
 
 The fetch completes when it has acquired records, when it times out, or when no partition is left to wait for. It
-acquires nothing until the partitions together have `min_bytes`. Otherwise, record locks could expire while the fetch is
-still waiting. Counterpart: DelayedShareFetch.
+acquires nothing until the partitions together have `min_bytes`, because the locks on records acquired earlier could
+expire during the wait. Counterpart: DelayedShareFetch.
 """
 
 from __future__ import annotations
@@ -82,8 +82,9 @@ class ShareFetch(Deferred[None]):
             self.give(None)
 
     def abort(self) -> None:
-        """Stops the fetch from acquiring records. The fetch completes in the next event loop iteration, after the
-        request that the caller is currently handling.
+        """Stops the fetch from acquiring records.
+
+        The fetch completes only in the next event loop iteration, so the caller can first finish its current work.
         """
         self._stop_waiting()
         asyncio.get_running_loop().call_soon(self.give, None)

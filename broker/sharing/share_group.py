@@ -41,8 +41,9 @@ class ShareGroup:
         return self._settings
 
     def find(self, partition_id: PartitionId) -> SharePartition | None:
-        """Returns the share partition if it is loaded, and otherwise None. If this broker no longer leads the
-        partition, the share partition is closed and the result is None.
+        """Returns the share partition if it is loaded, and otherwise None.
+
+        If this broker no longer leads the partition, this method closes the share partition and returns None.
         """
         partition = self.partitions.get(partition_id)
         if partition is None or partition.confirm_leadership():

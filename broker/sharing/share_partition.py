@@ -1,9 +1,11 @@
-"""A share partition: one partition as one share group consumes it. This module does the I/O for its records in flight.
+"""A share partition: one partition as one share group consumes it. This module does a share partition's I/O.
 
 It loads the records' delivery state from the share coordinator, finds records in the log, and writes state changes
-back. One timer serves all locks and postponed records. Waiting fetches are served in order of arrival, and only until
-the records run out. So an append does not wake a hundred idle members. A share partition is closed when this broker
-stops leading the partition, and then does nothing more. Counterpart: SharePartition.
+back. One timer serves all locks and postponed records. A share partition is closed when this broker stops leading the
+partition, and then does nothing more. Counterpart: SharePartition.
+
+New records go to the waiting fetches in the order in which the fetches arrived. Once no records are left, the remaining
+fetches keep waiting. This way, a small append does not wake a hundred idle members.
 
 A new group's start offset comes from `share.auto.offset.reset`. The leader stores that offset at the share coordinator
 as soon as one of these happens:
@@ -152,8 +154,9 @@ class SharePartition:
         self._is_verifying = self._is_paused = False
         self._records: InFlightRecords | None = None
         self._settings = group.settings
-        """The group's settings as this share partition last saw them. When they change, the waits of postponed records
-        are recomputed.
+        """The group's settings as this share partition last saw them.
+
+        The settings decide when postponed records may be delivered. If the settings change, those times are recomputed.
         """
         self._last_timeout: LockTimeout | None = None
         self._has_turned_strict = False
@@ -167,7 +170,10 @@ class SharePartition:
         self._is_reading_disk = False
         self._gap_finder = GapFinder(replica.settings.rules.max_decompressed_bytes)
         self.dead_letter_gap_finder = GapFinder(replica.settings.rules.max_decompressed_bytes)
-        """A separate gap finder for dead letters, which search the log concurrently with fetches."""
+        """The `GapFinder` for reading the records that go to the dead letter topic.
+
+        These reads run concurrently with fetches, so they cannot share the fetches' `GapFinder`.
+        """
         self._remote_read: asyncio.Task[Any] | None = None
         self._from_disk: tuple[BatchQuery, asyncio.Future[FoundBatches]] | None = None
 
@@ -296,9 +302,9 @@ class SharePartition:
         """Asks the share coordinator whether the stored state has been replaced, and closes the share partition if so.
 
         An offset reset or the deletion of the group replaces the state, and the coordinator does not notify the leader.
-        Normally that is harmless: both operations require a group without members, so the leader has already closed the
-        share partition. But a dead member's connection may still be open. The share partition then stays loaded, with
-        the old state.
+        Both operations require a group without members, so the leader has normally closed the share partition already.
+        But the share partition stays open while a dead member still has a connection. Without this check, the share
+        partition would keep its old state.
 
         By default, the check runs at most once per VERIFY_INTERVAL_S. With `is_urgent` it runs now, and nothing is
         delivered until the coordinator has responded.

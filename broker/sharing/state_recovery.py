@@ -9,8 +9,9 @@ includes the epoch of the last leader that used it, say 5. The log shows that th
 in epoch 6. The leader of epoch 5 cannot have delivered them, so the state must refer to lost records.
 
 This test can give a false alarm, because the state's epoch can also be outdated for harmless reasons, such as an offset
-reset (see `find_truncation`). A doubtful case is decided by the controller's list of elections that may have lost
-records. The state is then repaired only if that list has a matching election, or is incomplete.
+reset (see `find_truncation`). In case of doubt, the broker looks at a list that the controller keeps: the elections
+that may have lost records. The state is repaired if a listed election explains the loss. The state is also repaired if
+the list is incomplete.
 
 The repair happens only when a member fetches from the partition. Until then, the reported lag is too low.
 """

@@ -74,11 +74,10 @@ class ClientInstance:
         self.attributes = attributes
         """The client's attributes, such as its client id, by which a metrics subscription can select clients."""
         self.version = -1
-        """The broker's subscription version at the time when `wanted` was computed.
+        """The version of the broker's subscriptions from which `self.wanted` was computed.
 
-        `wanted` says which metrics this client should push, and is computed from the broker's subscriptions. The broker
-        increases its version whenever a subscription changes. If the two versions differ, `wanted` must be computed
-        again.
+        `self.wanted` says which metrics this client should push. The broker increases its version whenever a
+        subscription changes. Once the broker's version differs from this field, `self.wanted` must be computed again.
         """
         self.wanted = ClientSubscription(0, (), DEFAULT_INTERVAL_MS)
         self.requested_ms: int | None = None

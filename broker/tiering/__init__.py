@@ -8,8 +8,8 @@ locally. A node without an object store imports nothing from here. Read `manager
     follower_start                       lets a follower skip the records that are only in the object store
     storage_manager                      all access to the object store
 
-A broker that has no object store configured may still host a tiered log. So that no remote records are lost, it never
-changes that log's start offset or the leader epochs of its remote part. This has consequences:
+A broker may host a tiered log without having an object store configured. To protect the remote records, such a broker
+never changes the log start offset or the leader epochs of the remote records. This has consequences:
 
 - As the leader, the broker rejects DeleteRecords requests with POLICY_VIOLATION.
 - As a follower, the broker does not adopt the leader's new log start offset. DeleteRecords requests to the leader then

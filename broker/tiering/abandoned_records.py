@@ -1,8 +1,8 @@
-"""Finds the records that became unreadable when the operator accepted a new object store in place of the old one.
+"""Finds the records that became unreadable when the operator switched the cluster to a new object store.
 
 The segments in the old store are still listed in the remote log metadata, and their offsets are still part of the log.
 A consumer that reads these offsets gets errors. This module only reports the offsets and deletes nothing, because the
-operator might still copy the objects over from the old store. In case the operator gives the records up, `doctor`
+operator might still copy the objects over from the old store. The operator can also delete the records: `doctor`
 suggests a command that moves the log start offset past them.
 
 Segments that are still on the local disk are uploaded again to the new store (`lost_copies.py`).
@@ -42,11 +42,12 @@ class AbandonedRecords:
         self.queue = WorkQueue("a search for the records of the old store", self._step, lambda: 1)
 
     def schedule(self, replica: Replica) -> None:
-        """Queues a search for unreadable remote records at the start of a log that this broker leads.
+        """Queues a search for unreadable remote records in a log that this broker leads. The search begins at the log
+        start offset.
 
-        If the operator accepts a new object store in place of the old one, the records in the old store can become
-        unreadable. So each log is searched once for each newly accepted store. If the search finds unreadable records,
-        it is repeated until those records are readable again or deleted.
+        The operator can switch the cluster to a new object store (`barnabas.tiered.accept.store`). Records that exist
+        only in the old store then become unreadable. So each log is searched once after each switch. If the search
+        finds unreadable records, it is repeated until those records are readable again or deleted.
         """
         store_id = self._context.config.barnabas_tiered_accept_store
         if not store_id or not replica.state.is_leader or not self._context.guards.may_write():

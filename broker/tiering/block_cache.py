@@ -10,9 +10,13 @@ Most remote data is read once, by a consumer that replays a topic. So once a con
 is soon evicted, usually before the kernel has written it to the disk. A block that is downloaded a second time is
 evidently read more than once. Such a block stays for as long as there is room (the 2Q policy).
 
-Blocks are downloaded 8 MiB ahead of a consumer. A cache below 16 MiB uses smaller blocks, and so makes more requests to
-the store. If the configured size is below 8 KiB (for example 0), small blocks would be useless. The cache then exceeds
-its configured size: it keeps one full-size block, and serves one read at a time.
+By default, blocks are downloaded up to 8 MiB ahead of a consumer.
+
+A small cache works differently, depending on its configured size:
+
+- From 8 KiB to 16 MiB, the cache uses smaller blocks, and so makes more requests to the object store.
+- Below 8 KiB (for example 0), the blocks would be too small to be useful. So the cache exceeds its configured size: it
+  keeps one full-size block, and serves one read at a time.
 """
 
 from __future__ import annotations
@@ -33,7 +37,7 @@ from storage.remote.segment_jobs import DownloadRange
 
 _TEMPORARY_NAME: Final = ".remote-block-{node_id}.tmp"
 _FREE_SPACE_SHARE: Final = 4
-"""The divisor that limits the cache to a quarter of the disk space that the logs leave free."""
+"""The cache may use at most a quarter of the available disk space: the free space plus the cache's current size."""
 _HELD_SHARE: Final = 0.5
 """The fraction of the cache that reads from remote storage may reserve.
 
@@ -154,9 +158,7 @@ class BlockCache:
             self.blocks.trim()
 
     def is_new(self, key: _BlockKey) -> bool:
-        """Whether the block is cached and still unread, in the sense that no consumer is known to have read past its
-        end.
-        """
+        """Whether the block is cached, and no consumer is known to have finished reading it."""
         return key in self.blocks and key not in self._ever_passed
 
     def mark_passed(self, key: _BlockKey) -> None:

@@ -22,8 +22,9 @@ from storage.remote.segment_metadata import RemoteSegment
 
 
 class Guards(Protocol):
-    """The conditions that other features, such as the backup, put on writing to and deleting from the object store. The
-    conditions are checked again before each round of tiering work.
+    """Lets other features, such as the backup, restrict what tiered storage writes and deletes in the object store.
+
+    Tiered storage checks the restrictions again before each round of its work.
     """
 
     def may_write(self) -> bool:
@@ -38,12 +39,13 @@ class Guards(Protocol):
     def earliest_ms(self) -> int:
         """Returns the lowest timestamp that this broker may give a remote segment's DELETE_STARTED event.
 
-        The result is the current time as the backup sees it, or 0 if there is no backup.
+        A backup point is a point in time to which the cluster can be restored. The result is the timestamp that a
+        backup point would get if it were written now, or 0 if there is no backup.
 
-        A backup point is a point in time to which the cluster can be restored. Points older than the event may still
-        need the segment, so `may_delete` keeps the segment's objects until those points expire. This broker's clock may
-        be behind, though. With a timestamp from that clock, the event could seem older than a point that needs the
-        segment. The objects would then be deleted too early.
+        Backup points from before the event may still need the segment, so `may_delete` keeps the segment's objects
+        until those points expire. That requires a correct timestamp on the event. For example, a backup point is
+        written at 12:00, and the segment's deletion starts at 12:01. A broker with a slow clock might stamp the event
+        11:59. The backup point would then seem not to need the segment, and the objects would be deleted too early.
         """
 
     def damaged_segments(self) -> Iterable[Uuid]:
@@ -95,12 +97,11 @@ class TieringContext:
         return self.layers().effective
 
     def limit_to_difference(self, replica: Replica, end_offset: int) -> int:
-        """Returns the first offset at which the partition's replicas may have different records, but at most
-        `end_offset`. If no difference is known or suspected, returns `end_offset`.
+        """Returns `end_offset`, or a lower offset if the partition's replicas may have different records below
+        `end_offset`. The lower offset is that of the first known or suspected difference.
 
-        The object store can hold only one version of the records, and the operator must choose that version. Until the
-        operator has chosen, the records from the first difference on are neither copied to the store nor deleted by
-        local retention.
+        The object store can hold only one version of the records, and the operator must choose that version. Until
+        then, copying to the store and local retention both stop at the first difference.
         """
         offset = self.replicas.find_difference(replica.topic_partition, replica.topic_id)
         return end_offset if offset is None else min(offset, end_offset)

@@ -27,13 +27,15 @@ LOAD_POLL_S: Final = 0.2
 
 
 def find_readable_end(segment: RemoteSegment, lineage: Lineage) -> int:
-    """Returns the end offset of the part of a remote segment that anyone might read in place of the local log.
+    """Returns the offset up to which a remote segment must be compared with the local log.
 
-    `lineage` has the local log's leader epochs. There are two kinds of reader:
+    Only records that a consumer or a restore might read from the segment need to be compared:
 
-    - A consumer reads the segment only as far as the segment's leader epochs match those of the local log.
-    - A restore from the backup prefers the segment with the highest epoch. If the segment has a later epoch than the
-      local log, a restore could read all of it.
+    - A consumer reads the segment only as far as the segment's leader epochs match those of the local log (`lineage`).
+    - A restore from the backup prefers the segment with the highest epoch. So a restore could read the whole segment,
+      if the segment has a later epoch than the local log.
+
+    The result is never beyond the end of the local log.
     """
     last_offset = min(segment.end_offset, lineage.end_offset - 1)
     epoch = lineage.epoch_at(last_offset)

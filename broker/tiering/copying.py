@@ -1,9 +1,14 @@
 """Copies the closed segments of the partitions that this broker leads, oldest first.
 
-    check the batches -> write COPY_STARTED -> upload -> write COPY_FINISHED -> read that event back -> local retention
+Each copy has these steps:
 
-Because of this order, the metadata lists every object before it exists, and a local segment is deleted only after its
-copy is recorded.
+1. Check the segment's batches.
+2. Write a COPY_STARTED event to `__remote_log_metadata`.
+3. Upload the segment.
+4. Write a COPY_FINISHED event, and wait until this broker has read the event back.
+
+Step 2 precedes the upload, so the object store never has an unrecorded object. Local retention may delete the segment
+only after step 4.
 
 No copy starts while the store's health check fails. A segment is also not copied if the replicas may have different
 records in it. `failed_copies.py` limits the attempts, and `deletion.py` removes the objects of failed attempts.
@@ -239,10 +244,12 @@ class SegmentCopier:
     async def _begin_attempt(self, replica: Replica, new: RemoteSegment) -> RemoteSegment:
         """Records the start of an upload in `__remote_log_metadata`, and returns the segment metadata for the upload.
 
-        Normally, this writes `new` to the topic and returns it. Each attempt then has its own segment id.
+        Normally, this method writes `new` to the topic and returns `new`. Each attempt thus adds a segment id to the
+        topic.
 
-        Endless failures would fill the topic that way. So after many failed uploads of the same records, this reuses
-        the segment id of an earlier attempt. It returns that attempt's metadata, which is already in the topic.
+        An upload that keeps failing would add ids without limit. So after many failed uploads of the same records, this
+        method writes nothing. It returns the metadata of an earlier attempt instead, and the upload reuses that segment
+        id.
         """
         failures = self.failures.get(replica)
         failed = None if failures is None else failures.take_settled()

@@ -79,8 +79,8 @@ class SegmentDeleter:
         """The topics for which this broker has seen a configuration change that turned tiering off."""
 
     def on_configs(self, before: MetadataImage, after: MetadataImage, changed: Iterable[ConfigResource]) -> None:
-        """Remembers the topics whose tiering this configuration change turns off, so that their remote segments can be
-        deleted.
+        """Handles a configuration change. If the change turns tiering off for a topic, the topic is remembered so that
+        its remote segments can be deleted.
 
         The controller lets a user turn tiering off only together with `remote.log.delete.on.disable`, which confirms
         the deletion. But the user may remove that setting again before all objects are deleted. Remembering the topic
@@ -175,11 +175,11 @@ class SegmentDeleter:
         )
 
     async def _expire_held(self, replica: Replica, start_offset: int, now_ms: int) -> int:
-        """Applies retention to the local segments of a partition whose replicas have different records. Returns the new
-        log start offset.
+        """Applies retention to a partition's local segments if its replicas have diverged. Returns the new log start
+        offset.
 
-        Normally a segment of a tiered log expires only after it has been copied to remote storage. But copying stops
-        where the replicas differ, so without this method the later segments would never expire.
+        Normally a segment of a tiered log expires only after it has been copied to remote storage. But copying stops at
+        the offset where the replicas diverge. Without this method, the segments after that offset would never expire.
         """
         log, segments = replica.log, uncopied_segments(replica.log)
         has_difference = self._context.replicas.has_difference(replica.topic_partition, replica.topic_id)
@@ -231,8 +231,10 @@ class SegmentDeleter:
     # Deleting.
 
     async def _remove_objects(self, key: PartitionKey) -> bool:
-        """Deletes the objects of some remote segments that are in the state DELETE_STARTED. Returns whether more may be
-        left. No other code deletes the objects of segments that the remote log metadata lists.
+        """Takes a batch of remote segments in the state DELETE_STARTED, and deletes their objects from the store.
+        Returns whether more such segments may be left.
+
+        Once a segment is in the remote log metadata, only this method deletes its objects.
         """
         due = _first_batch(filter(self._is_due, self._metadata.state.partition(*key).deleting.values()))
         if not due or not self._identity.may_be_right:

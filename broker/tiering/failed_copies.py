@@ -1,4 +1,5 @@
-"""Remembers why a partition's segment copies fail, and limits the number of failed attempts in the remote log metadata.
+"""Tracks a partition's failed segment uploads. It remembers the last error, and limits how many entries the failed
+uploads add to the remote log metadata.
 
 An upload that timed out may still complete later, and must not overwrite the objects of a newer attempt. So each
 attempt normally gets a new segment id, which adds an entry to the metadata. After ATTEMPTS_MAX failures for one
@@ -14,13 +15,13 @@ from typing import Final
 from storage.remote.segment_metadata import RemoteSegment
 
 ATTEMPTS_MAX: Final = 20
-"""The most remote segment ids that failed uploads of one segment may use up.
+"""How many uploads of one segment may fail before remote segment ids are reused.
 
 Each upload attempt normally gets a new id. After this many failures, the next attempt reuses the oldest attempt's id.
 
 An upload that timed out may still reach the store later, and would overwrite newer objects with the same id. So an id
-is reused only once its old upload can no longer arrive. With the default retry intervals, that time has already passed
-after this many attempts.
+is reused only once its old upload can no longer arrive. With the default retry intervals, this many attempts take long
+enough that no extra wait is needed.
 """
 
 

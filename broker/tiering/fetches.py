@@ -34,12 +34,16 @@ logger = logging.getLogger(__name__)
 
 PAUSE_MIN_S: Final = 2.5
 PAUSE_MAX_S: Final = 900.0
-"""The upper limit for the estimated time between a consumer's fetches. That estimate decides how long the result of a
-remote read is kept for the consumer. `PAUSE_MIN_S` is the lower limit.
+"""The longest pause between two fetches that the broker expects from a consumer.
+
+The broker measures each consumer's pauses to decide how long to keep the result of a remote read. A measured pause
+counts as at least `PAUSE_MIN_S`, and at most this value.
 """
 TAKEN_EXPIRY_S: Final = 1.0
-"""How long the result of a remote read is kept after a fetch has used it. The same fetch may need the result again: if
-one partition had to wait for the disk, the fetch rereads all its partitions.
+"""How long the result of a remote read is kept after a fetch has used it.
+
+The same fetch may need the result a second time. If the data of another partition is not in the page cache, the fetch
+waits for the local disk. Afterwards, the fetch reads all its partitions again.
 """
 SWEEP_S: Final = 1.0
 KNOWN_MAX: Final = 20_000

@@ -1,9 +1,9 @@
-"""Finds the offset at which a follower continues fetching, when the leader has the follower's next record only in
-remote storage.
+"""Finds the offset at which a follower continues fetching after it has fallen behind the leader's local log.
 
-The follower does not copy the remote records. It empties its log and restarts it after a remote segment, from which it
-takes the leader epochs and the producer state. That segment must reach the start of the leader's local log, so that the
-leader can serve everything after it.
+The records that the follower needs next exist only in remote storage, and the follower does not copy them. Instead, it
+picks a remote segment, empties its own log, and continues at the offset after that segment. It loads the leader epochs
+and the producer state from the segment's indexes. The segment must reach the start of the leader's local log, so that
+the leader can serve all later records.
 
 The follower first asks the leader to confirm that the whole segment is part of the leader's log. Apache Kafka checks
 only one of the segment's offsets.

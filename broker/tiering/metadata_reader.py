@@ -68,8 +68,8 @@ class Cursor:
 class _Leader(Protocol):
     """Reads partitions of `__remote_log_metadata` from the broker that leads them.
 
-    Both methods return a dict with a result or an error code for each partition's cursor. A partition that has neither
-    is left out.
+    Each method returns a dict that maps a partition's cursor to the result or an error code. `fetch` may leave out
+    partitions that have no new records.
     """
 
     async def offsets(self, cursors: Sequence[Cursor], timestamp: int) -> dict[Cursor, int | ErrorCode]: ...
@@ -79,8 +79,11 @@ class _Leader(Protocol):
 
 class MetadataReader:
     def __init__(self, context: TieringContext, on_change: Callable[[SegmentEvent | None], None]) -> None:
-        """Creates an idle reader. `on_change` is called with each new event of a partition that is already loaded.
-        `on_change` is called with None when a partition has finished loading, or when reading starts over.
+        """Creates an idle reader.
+
+        Once a partition of `__remote_log_metadata` is loaded, `on_change` is called with each further event from that
+        partition. `on_change` is called with None when a partition finishes loading, and when the reader has to skip
+        deleted records or start over.
         """
         self._context = context
         self._on_change = on_change
@@ -91,7 +94,9 @@ class MetadataReader:
         self.progress = ChangeNotifier()
         self.has_unreadable_records = False
         self._tasks: dict[int, tuple[list[tuple[Cursor, int]], asyncio.Task[None]]] = {}
-        """The reading task for each leader's broker id, with the cursors and leader epochs that it was started for."""
+        """The running read tasks: leader's broker id -> (partitions that the task reads, task). Each partition is given
+        as (cursor, leader epoch when the task started).
+        """
         self._cancelled: set[asyncio.Task[None]] = set()
 
     @property

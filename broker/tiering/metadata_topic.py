@@ -65,8 +65,9 @@ class MetadataTopic:
     def __init__(self, context: TieringContext, on_change: Callable[[SegmentEvent | None], None]) -> None:
         """Creates the topic's reader and producer.
 
-        `on_change` is called with each new event. It is called with None when a partition has loaded, and when reading
-        starts over.
+        Once a partition of `__remote_log_metadata` is loaded, `on_change` is called with each further event from that
+        partition. `on_change` is called with None when a partition finishes loading, and when the reader has to skip
+        deleted records or start over.
         """
         self._context = context
         self._reader = MetadataReader(context, on_change)

@@ -42,10 +42,11 @@ class RemoteParts:
         return () if found is None else found.unreferenced
 
     def on_change_by_other_broker(self, replica: Replica) -> None:
-        """Notes that another broker has changed the partition's remote segments. If this replica is the leader, its log
-        is compared with the remote segments again in the next round.
+        """Notes that another broker has changed the partition's remote segments.
 
-        The other broker may be a former leader that has finished uploading records which this log lacks.
+        For example, a former leader may finish an upload late. The uploaded segment may contain records that the new
+        leader lacks. So if `replica` is the leader, the next call of `inspect` compares the leader's log with the
+        remote segments again.
         """
         if replica.state.is_leader and (found := self._inspections.get(replica)) is not None:
             self._inspections[replica] = found._replace(inputs=())

@@ -41,11 +41,13 @@ class SegmentFiles(NamedTuple):
 
 
 class KnownProducers(NamedTuple):
-    """The producer snapshot at `offset`, kept in memory after the segment that ends there was copied to remote storage.
+    """An in-memory copy of the producer snapshot that was last uploaded to remote storage. `offset` is the end offset
+    of the segment that was uploaded with the snapshot.
 
-    The copy of the next segment needs a producer snapshot too. If that snapshot's file is missing, it is rebuilt from
-    this snapshot and the batches of that one segment. Without this class, each rebuild would start from the last file
-    that exists. If many files in a row were missing, the rebuilds would take quadratic time.
+    Every segment is uploaded with the producer snapshot for the segment's end offset. If a snapshot file is missing,
+    the snapshot is rebuilt by replaying the batches since an earlier snapshot. With the in-memory copy, only one
+    segment has to be replayed. Without it, each replay would start at the last snapshot file that exists, and many
+    missing files in a row would take quadratic time.
     """
 
     offset: int

@@ -221,7 +221,10 @@ class SegmentReader:
         The read includes only whole batches. Each batch must end at or before the file position `limit`, and its
         offsets must be below `end_offset`.
 
-        Returns (the file position after the read's last batch, an offset that is higher than all offsets in the read).
+        Returns a pair:
+
+        - the file position after the read's last batch
+        - an offset that is higher than all offsets in the read
         """
         positions = self._index.positions
         # The scan starts at the last index entry within both limits.

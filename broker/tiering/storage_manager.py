@@ -208,8 +208,10 @@ class RemoteStorageManager:
         return await reader.first_at_or_after(timestamp, from_offset, start_offset, max_decompressed_bytes)
 
     async def largest_timestamp(self, segment: RemoteSegment, start_offset: int, end_offset: int, limit: int) -> int:
-        """Returns the largest timestamp between two offsets of the segment. `limit` caps a batch's decompressed
-        size.
+        """Returns the largest timestamp of the segment's records from `start_offset` up to `end_offset` (exclusive).
+
+        The search may have to decompress a batch. `limit` is the maximum size of that batch after decompression, in
+        bytes.
         """
         if start_offset <= segment.start_offset and end_offset > segment.end_offset:
             return segment.max_timestamp_ms

@@ -3,8 +3,8 @@
 The store contains an object with a random id, and each broker remembers that id. If the store's id is missing or is not
 the remembered one, the broker accepts the store only in these cases:
 
-- The store has the newest segment that the remote log metadata lists. If the broker remembers no id, any segment from a
-  small sample is enough.
+- The broker remembers an id, and the store contains the newest segment listed in the remote log metadata.
+- The broker remembers no id, and the store contains at least one of a small sample of the listed segments.
 - The metadata lists no segments, and the store has an id.
 - The metadata lists no segments, and the broker remembers no id.
 - The operator has accepted the store with `barnabas.tiered.accept.store`. That setting names one specific store, so it
@@ -87,10 +87,11 @@ class StoreIdentity:
         self._is_in_doubt = True
 
     def schedule(self) -> None:
-        """Queues a check that the object store is this cluster's, but only if there is reason for doubt. One such
-        reason is a change of `barnabas.tiered.accept.store`.
+        """Queues a check of the store's id, if there is reason to doubt that the object store belongs to this cluster.
+        One such reason is a change of `barnabas.tiered.accept.store`.
 
-        There is no periodic check, because that would keep an idle broker's I/O process from exiting.
+        There is no periodic check. The broker's child process for object store I/O exits when it is idle, and periodic
+        checks would keep it running.
         """
         # A broker that has not seen the accepted store would later accept any empty one in its place.
         if (accepted := self._context.config.barnabas_tiered_accept_store) != self._accepted:
@@ -104,7 +105,7 @@ class StoreIdentity:
         return False
 
     async def confirm(self) -> None:
-        """Checks that the store is this cluster's right now, and raises StoreError if not."""
+        """Checks immediately that the object store belongs to this cluster. Raises StoreError if it does not."""
         if self.problem or not self._known.store.id or await self._read_id() != self._known.store.id:
             async with self._lock:
                 await self._examine()

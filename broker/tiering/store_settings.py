@@ -99,8 +99,8 @@ def _block_bytes(cache_bytes: int) -> int:
 
     The blocks are made small enough for `_BLOCKS_MIN` of them to fit in the cache.
 
-    The exception is a cache below `_CACHE_BYTES_MIN`, which is too small to be useful. The result is then the largest
-    block size, because each block costs one request to the store.
+    A cache below `_CACHE_BYTES_MIN` is too small to be useful with any block size. For such a cache, the result is
+    `_BLOCK_BYTES_MAX`, because large blocks need the fewest requests to the store.
     """
     return _BLOCK_BYTES_MAX if cache_bytes < _CACHE_BYTES_MIN else min(_BLOCK_BYTES_MAX, cache_bytes // _BLOCKS_MIN)
 

@@ -1,5 +1,6 @@
-"""Checks for `topic verify` that the object store has the objects of a partition's remote segments. Each request checks
-a few segments.
+"""Verifies that a partition's remote segments exist in the object store.
+
+The command `topic verify` requests this check, for a few segments at a time.
 """
 
 from __future__ import annotations

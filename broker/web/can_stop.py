@@ -3,7 +3,7 @@
     /can-stop       200 if this node can stop, otherwise 503 and the reasons (`client/availability/stop_check.py`)
         nodes=1,2                       asks about these nodes together instead
         allow-single-replica            accepts the downtime of partitions with one replica
-        allow-min-isr-equals-replicas   accepts failed writes to partitions that need all their replicas in sync
+        allow-min-isr-equals-replicas   accepts that writes fail where min.insync.replicas equals the replica count
     /identity       JSON with the node's id, cluster id and host names, and whether it is stopping or intends to
     /stop-intent    records that this node intends to stop, and returns the same JSON as /identity
         seconds=N                       how long the intent lasts; 0 withdraws it

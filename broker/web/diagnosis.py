@@ -204,8 +204,9 @@ def _lock_timeout(view: PartitionView, now_ms: int) -> dict[str, int] | None:
 def _run(run: RunView, now_ms: int) -> dict[str, int]:
     """Returns the JSON for one offset range of a share partition's records.
 
-    The member that holds the records appears only as the CRC-32 of its id. To identify that member, a reader must
-    already know the member ids, which requires the permission to describe the group.
+    If a group member has acquired the records, the JSON has the CRC-32 of the member's id. The id itself is left out,
+    because `/diagnosis` has no authentication. A user who may describe the group can list the member ids, and find the
+    id with that CRC.
     """
     found = {"first": run.first_offset, "last": run.last_offset, "deliveries": run.delivery_count}
     if run.state == "acquired":

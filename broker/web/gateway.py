@@ -85,9 +85,9 @@ class GatewayLauncher:
         self._environment = environment
         self._bound: dict[socket.socket, ServiceBinding] = {}
         self._ipv6: dict[socket.socket, list[socket.socket]] = {}
-        """Maps each listening socket to a list with its IPv6 counterpart on ::1.
+        """For each socket in `_bound`, the extra sockets that serve the same port over IPv6.
 
-        The list is empty unless the socket is on 127.0.0.1 and IPv6 is available.
+        A socket on 127.0.0.1 has one extra socket, on ::1, if IPv6 is available. In all other cases the list is empty.
         """
         self._child: ChildProcess | None = None
         self._changing: asyncio.Task[None] | None = None

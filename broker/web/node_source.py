@@ -85,12 +85,14 @@ class NodeSource:
     async def directories(self, brokers: Set[int]) -> Mapping[int, Sequence[Directory]]:
         """Asks the brokers for the state of their log directories, and returns it by broker id.
 
-        The caller is checking whether some nodes can be stopped safely. A broker that does not respond is left out of
-        the result. A broker that need not be asked gets an empty entry:
+        The caller is checking whether some nodes can be stopped safely. These brokers are not asked, and get an empty
+        entry in the result:
 
-        - A broker that is about to stop is not asked, because its disks do not matter.
-        - If this node is a dedicated controller and no broker is about to stop, no broker is asked. So a controller can
-          check its own restart without credentials for the brokers.
+        - The brokers that are about to stop, because their disks do not matter.
+        - All brokers, if this node is a dedicated controller and only controllers are about to stop. This lets a
+          controller check its own restart without credentials for the brokers.
+
+        A broker that is asked but does not respond gets no entry.
         """
         registered = self._image.cluster.brokers
         is_relevant = self._config.is_broker or not self._stopping.isdisjoint(registered)

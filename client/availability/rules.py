@@ -47,7 +47,8 @@ ALLOW_MIN_ISR_EQUALS_REPLICAS: Final = "allow-min-isr-equals-replicas"
 class Allowances(NamedTuple):
     """The risks that the operator accepts when stopping a node, such as taking a single-replica partition offline.
 
-    The operator can accept only permanent risks, not those that would go away by waiting.
+    These risks follow from a topic's configuration, so waiting does not remove them. There is no allowance for a
+    temporary risk, such as a replica that is still catching up.
     """
 
     single_replica: bool = False
@@ -124,9 +125,9 @@ class Obstacle(NamedTuple):
 class LivenessMonitor:
     """Determines which nodes are running, from a series of DescribeQuorum responses.
 
-    A node that has just died stays in the ISR and among the voters for seconds, so those lists prove nothing. A node
-    counts as running only if it fetches metadata after the monitor has seen its first response. All times are from the
-    quorum leader's clock.
+    A node that has just died stays in the ISR and among the voters for seconds, so those lists prove nothing. Instead,
+    the monitor notes the time of the first DescribeQuorum response. A node counts as running only if it fetches
+    metadata after that time. All times are from the quorum leader's clock.
     """
 
     def __init__(self) -> None:

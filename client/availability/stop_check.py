@@ -189,11 +189,11 @@ def _may_share_host(node: int, other: int, brokers: Mapping[int, RegisteredBroke
 def _may_be_companion(node: int, silent: int, own: Sequence[Directory], is_companion: IsCompanion) -> bool:
     """Whether the unresponsive broker `silent` may run in the same system service as `node`, and so stop with it.
 
-    This matters although `silent` does not respond. It may only be restarting, and the quorum may still need its vote.
+    `silent` may just be restarting, and the quorum may still need its vote. So it matters whether stopping `node` also
+    stops `silent`.
 
-    Two nodes of one service are recognized by their node ids, and by the folder names of one node's log directories.
-    `silent` cannot be asked for its directories. So this function uses those of `node` (`own`), and the result is only
-    a guess.
+    `is_companion` needs the ids of the two nodes, and the log directories of one node. `silent` cannot be asked for its
+    directories. So this function passes the directories of `node` (the argument `own`), and the result is only a guess.
     """
     return is_companion(silent, node, [each.path for each in own] or [folder_of(".", node)])
 

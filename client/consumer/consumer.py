@@ -109,7 +109,7 @@ class Consumer:
         """The reason why the last `maintain` failed."""
 
     def adopt(self, of_client: Settings) -> None:
-        """Switches to the credentials in `of_client`, and marks the consumer as in use. Thread-safe.
+        """Makes the consumer use the credentials from the given settings, and marks it as in use. Thread-safe.
 
         The REST proxy passes the credentials of the user's latest HTTP request.
         """
@@ -176,11 +176,11 @@ class Consumer:
     ) -> PollResult[T]:
         """Returns the next records. The positions move only when the caller passes the result to `advance`.
 
-        If no records have arrived yet, this returns an empty result at once. `waiting_for` then tells the caller when
-        to poll again.
+        Unlike Kafka's `poll`, this does not wait for the first record. If no records have arrived yet, it returns an
+        empty result at once. `waiting_for` then tells the caller when to poll again.
 
-        If some records have arrived, this waits up to `timeout_s` until they total `min_bytes`. If `min_bytes` is not
-        positive, it waits only while more records keep arriving.
+        After the first record, this waits up to `timeout_s` for more. The wait ends once the records total `min_bytes`.
+        If `min_bytes` is not positive, the wait ends as soon as records stop arriving.
         """
         if self._subscription is None and not self._assigned:
             raise IllegalStateError("Consumer is not subscribed to any topics or assigned any partitions")

@@ -23,7 +23,7 @@ T = TypeVar("T")
 RECORDS_MAX: Final = 10_000
 """The most records in one poll, however small they are."""
 OVERHEAD_BYTES: Final = 2 << 20
-"""The allowance in one poll for fetched bytes that are not delivered keys or values.
+"""How far the batches of one poll may exceed the poll's `max_bytes`.
 
 A poll's `max_bytes` limits only the keys and values that are delivered. Other data, such as headers and aborted
 records, could take unlimited memory. So a poll also stops once its fetched batches exceed `max_bytes + OVERHEAD_BYTES`.
@@ -60,7 +60,7 @@ class _PartitionState:
         """The leader epoch of the last delivered record."""
         self.fetched: list[Fetched] = []
         self.is_paused = True
-        """Whether fetching is paused for this partition. A poll resumes fetching once the buffer `fetched` is empty."""
+        """Whether fetching is paused for this partition. A poll resumes fetching once `self.fetched` is empty."""
 
 
 class PollResult(Generic[T]):

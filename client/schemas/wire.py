@@ -77,8 +77,10 @@ def names_schema(data: bytes | None, headers: Headers, part: str) -> bool:
 def unframed(data: bytes, header: bytes | None = None) -> tuple[SchemaId, bytes] | None:
     """Splits a key or value in Confluent's wire format into its schema id and its payload.
 
-    If the record has a schema `header`, the id comes from there, and a header without an id raises SerializationError.
-    Otherwise the id comes from the data. Returns None if the data has no id.
+    `header` is the content of the record's schema header, or None if the record has no such header.
+
+    - With a header, the id is read from the header. Raises SerializationError if the header has no id.
+    - Without a header, the id is read from the start of `data`. Returns None if `data` has no id.
     """
     if header is None:
         schema_id = schema_id_in(data)

@@ -38,10 +38,9 @@ class Plan:
     If True, such a change is listed in `withheld` and gets no step.
     """
     existed: frozenset[str] = frozenset()
-    """Identifies the entries of the cluster file that the cluster has had at some time.
+    """The digests (hashes) of the declared users, ACLs and schemas that have existed in the cluster at some time.
 
-    An entry is a user, an ACL or a schema, and the set holds its digest (hash). If the cluster lacks such an entry now,
-    somebody has deleted the entry. See `history.py`.
+    If such a user, ACL or schema is missing now, somebody has deleted it. See `history.py`.
     """
     missing: set[str] = field(default_factory=set)
     """The digests (hashes) of the cluster file's users, ACLs and schemas that the cluster lacks now."""
@@ -55,7 +54,9 @@ class Plan:
     declarations lets one cluster file serve both a laptop and production.
     """
     undeclared: list[str] = field(default_factory=list)
-    """Messages about what the cluster has in addition to the file, such as further ACLs of a declared user."""
+    """Messages about things that exist in the cluster but are not declared in the cluster file. An example is an extra
+    ACL of a declared user.
+    """
     problems: list[str] = field(default_factory=list)
     """Messages about declarations that cannot be applied. No step may run if there are any."""
     lacks_brokers: bool = False
@@ -68,11 +69,11 @@ class Plan:
         return not is_withheld
 
     def add_missing(self, digest: str, change: Change) -> bool:
-        """Adds to the plan the creation of a user, ACL or schema that the cluster file declares and the cluster lacks.
+        """Plans to create a user, ACL or schema that is missing from the cluster. Returns False if the change is
+        withheld.
 
-        `digest` is the hash of that declaration. If the digest is in `self.existed`, the cluster had the user, ACL or
-        schema before, and somebody has deleted it. Creating it again then needs confirmation. Returns False if the plan
-        withholds the change for that reason.
+        `digest` is the hash of the declaration in the cluster file. A digest in `self.existed` means that somebody has
+        deleted the user, ACL or schema from the cluster. The change would undo that deletion, so it needs confirmation.
         """
         self.missing.add(digest)
         return self.add(change._replace(risk=UNDOES_DELETION) if digest in self.existed else change)

@@ -34,7 +34,10 @@ from schemas.levels import Level
 
 SECTIONS: Final = ("cluster", "topics", "groups", "users", "acls", "quotas")
 SCHEMA_KEYS: Final = {"key-schema": "-key", "value-schema": "-value"}
-"""The keys that declare a topic's schemas, each with the suffix of its subject name."""
+"""Maps each schema key in a topic's declaration to the suffix of the schema's subject name.
+
+For example, the `value-schema` of the topic `orders` is registered under the subject `orders-value`.
+"""
 TOPIC_KEYS: Final = ("partitions", "replicas", "config", *SCHEMA_KEYS)
 DEFINITION_KEYS: Final = ("file", "text", "type", "compatibility", "references", "version")
 USER_KEYS: Final = ("password-env", "password-file", "mechanisms")

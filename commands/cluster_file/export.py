@@ -196,10 +196,10 @@ class Exporter:
         )
 
     def _number_references(self) -> None:
-        """Adds a `version` number to exported schema references.
+        """Adds a `version` field to exported schema references, where one is needed.
 
-        A reference needs a number only if the cluster file has several versions of the referenced subject.
-        `barnabas apply` uses the numbers to register those versions in order. A reference to version -1 (the latest)
+        Schemas may refer to different versions of the same subject. `barnabas apply` must register those versions in
+        the right order, so each reference to that subject gets a version number. A reference to version -1 (the latest)
         gets the highest exported version number.
         """
         for subject, version, content in self._references:

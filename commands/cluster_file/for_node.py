@@ -189,7 +189,7 @@ def _registry(request: ApplyRequest) -> Registry:
 
 
 class NodeGoneError(Exception):
-    """Raised when the node has closed its connection to this process, which cannot open another one."""
+    """Raised when the node has closed its connection to this process. The process cannot reconnect by itself."""
 
 
 class _NodeClient(Client):

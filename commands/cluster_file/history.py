@@ -20,12 +20,11 @@ from typing import Final
 from commands.cluster_file.declarations import Acls, Declarations, Subject, User
 
 DIGESTS_MAX: Final = 3500
-"""The maximum number of cluster file entries (users, ACLs and schemas) with their own digest in a broker's history
-setting.
+"""The maximum number of entry digests that a broker stores.
 
-A digest records that its entry has existed in the cluster. A file with more entries gets one extra digest, which means
-"all entries of this file have existed". The extra digest is stored once that is true. It is computed from all entries,
-so it stops matching when any entry is edited.
+Each digest records that one entry of the cluster file (a user, a set of ACLs or a schema) has existed in the cluster. A
+file may have more entries than this limit. The surplus entries then get no digest of their own. Instead, the broker
+adds one combined digest as soon as every entry has existed. Editing any entry invalidates the combined digest.
 """
 
 
@@ -53,9 +52,10 @@ class History:
 
 
 def user_digest(name: str, user: User) -> str:
-    """Returns the digest by which brokers remember that a user from the cluster file has existed.
+    """Returns the digest of a user that the cluster file declares.
 
-    If the user is deleted later, the stored digest keeps the node from creating the user again.
+    Brokers store the digest once the user exists in the cluster. If the user is deleted later, the stored digest keeps
+    the node from creating the user again.
 
     The digest deliberately ignores where the password is stored. After a leak, an administrator may delete the user and
     move the password to another file. If that move changed the digest, the node would create the deleted user again.

@@ -220,8 +220,9 @@ class SubjectPlanner:
         return check_locally(registry, name, schema, earlier, self._levels.get(name))
 
     def _register(self, subject: Subject) -> None:
-        """Registers one schema. Each registration is a separate step of the plan, so that new schema ids follow the
-        order in the cluster file.
+        """Registers one schema, as one step of the plan.
+
+        The steps run one at a time, so the registry assigns new schema ids in the order of the cluster file.
         """
         versions = {name: self._planned[_identity(each)].version for name, each in subject.references.items()}
         definition, key = _with_references(subject, versions), _identity(subject)

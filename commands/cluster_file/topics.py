@@ -52,9 +52,9 @@ _RELATED_KEYS: Final = (
     *(POLICY, "min.compaction.lag.ms", "max.compaction.lag.ms"),
     *(f"{stem}.{unit}" for stem in ("retention", "local.retention", "remote.copy.lag") for unit in ("ms", "bytes")),
 )
-"""The topic settings that the cluster validates against each other.
+"""The topic settings whose values must fit together, such as retention.ms and local.retention.ms.
 
-The cluster checks inherited values as well as the topic's own.
+A topic may inherit some of these values. A new cluster-wide default can therefore make a topic's settings invalid.
 """
 
 Config = dict[str, Entry]
@@ -70,8 +70,8 @@ def deletes_records(key: str, new: str, config: Config, new_policy: str) -> bool
 
     `new_policy` is the topic's cleanup.policy after the change.
 
-    `config` may lack the current value of `key` or of cleanup.policy. To be safe, the result is then True for every key
-    that can affect deletion.
+    If `config` lacks the current value of `key` or of cleanup.policy, the function assumes the worst. It then returns
+    True for every key that can affect deletion.
     """
     if key not in _RISKY_KEYS:
         return False
@@ -108,14 +108,13 @@ def retention_part(client: Client, wanted: Declarations) -> Declarations:
 
 
 def _configs_that_keep_most(config: Config) -> Iterator[Config]:
-    """Yields worst-case guesses at a topic's settings on a broker that cannot be asked for them.
+    """Yields worst-case guesses at the settings that a topic has on an unreachable broker.
 
-    Whether changing a setting deletes records depends on the setting's current value. That value may be one of the
-    broker's own defaults, which are unknown here. For example, setting retention.ms=1000 deletes records if the
-    broker's default is unlimited retention.
-
-    So each guess is a copy of `config` in which the broker's defaults have the riskiest values, such as unlimited
+    A topic can inherit settings from the broker's own defaults, which are unknown here. These defaults decide whether a
+    change deletes records. For example, setting retention.ms=1000 deletes records if the broker's default is unlimited
     retention.
+
+    Each guess is a copy of `config` that assumes the riskiest broker defaults, such as unlimited retention.
     """
     own = {key for key, entry in config.items() if SOURCES.get(entry.config_source) not in ("topic", "cluster")}
     for policy in ("", "compact,delete"):
@@ -154,7 +153,7 @@ class TopicPlanner:
         self._running_brokers = running_brokers
         self._existing = {each.name: each for each in all_topics(client)}
         self._own_values: dict[str, Mapping[str, str]] = {}
-        """The settings that the plan will change on existing topics, by topic."""
+        """The new setting values that the plan will set directly on existing topics, by topic name."""
         self._configs: dict[str, Config] = {}
 
     def plan(self) -> None:
@@ -276,12 +275,13 @@ class TopicPlanner:
         values: Mapping[str, str],
         given: Mapping[str, str] | None = None,
     ) -> Steps:
-        """Plans to change the settings of a resource to `values`. The cluster validates the change now.
+        """Plans to change the settings of a resource to `values`, and asks the cluster to validate the change in a dry
+        run.
 
         Returns a list with the step that makes the change, or an empty list if `values` is empty.
 
-        Earlier steps of the plan may change other settings of the resource. Pass those settings as `given`, so that the
-        cluster validates them together with `values`. The returned step does not set them.
+        `given` has the resource's other settings that earlier steps of the plan will change. The dry run validates
+        `given` together with `values`, but the returned step sets only `values`.
         """
         if not values:
             return []
@@ -315,11 +315,11 @@ class TopicPlanner:
     def _create_topics(self, names: Sequence[str], defaults: Mapping[str, str]) -> Steps:
         """Plans to create the topics in `names`. `defaults` has the new cluster-wide topic defaults.
 
-        Most topics are created after the defaults change. The returned list has one step for these topics, and the
-        caller must schedule that step after the change.
+        Most topics are created after the defaults change. The returned list has the step that creates these topics. The
+        caller must schedule this step after the defaults change.
 
-        Some topics may be valid only under the old defaults, and must be created before the change. This method adds
-        their step to the plan itself.
+        A topic that is valid only under the old defaults must be created earlier. For such topics, this method appends
+        a separate step directly to the plan.
         """
         new = []
         for name in names:

@@ -121,8 +121,8 @@ def _read_senders(options: argparse.Namespace) -> dict[str, Callable[[Notificati
 def _add_variable(receivers: list[str], option: str) -> list[str]:
     """Returns `receivers` plus the alert receiver in the environment variable BARNABAS_WATCH_<OPTION>, if it is set.
 
-    `barnabas init` configures a receiver through this variable. A receiver on the command line must not disable the one
-    in the variable, so both are used.
+    `barnabas init` configures a receiver through this variable. That receiver must keep getting alerts when the user
+    names other receivers on the command line.
     """
     value = os.environ.get(f"BARNABAS_WATCH_{option.upper()}", "").strip()
     return [*receivers, value] if value and value not in receivers else receivers

@@ -61,8 +61,9 @@ def _give_up(why: str) -> None:
 
 
 def names_in(client: Client, kind: str) -> Collection[str]:
-    """Returns the names of topics, brokers, groups, partitions, transactional ids, users or subscriptions to
-    metrics."""
+    """Returns the cluster's names of one `kind`: topics, brokers, groups, partitions, users, transactional ids or
+    metrics subscriptions.
+    """
     match kind:
         case "topic":
             from client.topics import topic_names

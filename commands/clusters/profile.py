@@ -43,8 +43,8 @@ _PUBLIC_KEYS: Final = (
 )
 """The suffixes of client property keys whose values are safe to print.
 
-`is_secret` decides which values of a profile are hidden. That function knows only broker settings, and treats most
-client properties as secrets. A property with one of these suffixes is printed anyway.
+When a profile is printed, `is_secret` decides which values to hide. That function treats every unknown key as secret,
+and does not know most client properties. These suffixes override `is_secret`, so that harmless values stay visible.
 """
 
 

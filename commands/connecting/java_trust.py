@@ -66,12 +66,11 @@ def _make_verify_callback(trusted: frozenset[bytes]) -> Callable[..., int]:
 
     The callback sees one certificate at a time. OpenSSL calls it in two phases:
 
-    - First, once for each error in the chain. If OpenSSL does not trust the chain, the callback remembers that.
-    - Then, once for each certificate, from the CA down to the broker's certificate. OpenSSL verifies the signatures in
-      this phase.
+    1. OpenSSL reports each error in the chain. One possible error is that OpenSSL does not trust the chain.
+    2. OpenSSL verifies the signatures, and reports each certificate from the CA down to the broker's certificate.
 
-    If OpenSSL does not trust the chain and none of the certificates is in `trusted`, the callback rejects the broker's
-    certificate.
+    If OpenSSL has reported an untrusted chain, the callback looks for a certificate from `trusted` in the chain. If
+    there is none, the callback rejects the broker's certificate at the end of phase 2.
     """
     unknown: set[int] = set()
     """The ids of the threads that are verifying a certificate chain, and have not yet found a trusted certificate in

@@ -20,9 +20,10 @@ _FORMATS: Final = {
     "only a user's name and password": {"cluster.id", "username", "password"},
     "only a certificate": {"-----BEGIN", "-----END"},
 }
-"""The typical keys of each file format other than a Java client's properties, by the format's description.
+"""The kinds of file that a user may pass by mistake instead of a Java client's properties.
 
-Formats are recognized by their keys, because users rename and edit the files.
+Each entry maps a description for the error message to the keys that such a file typically contains. A file is
+recognized by these keys, because users rename and edit the files.
 """
 _JAVA_KEYS: Final = {"bootstrap.servers", "security.protocol", "schema.registry.url", "process.roles"}
 

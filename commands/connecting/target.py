@@ -100,10 +100,11 @@ class Target(NamedTuple):
         return client_properties() | trust
 
     def explain(self, *, is_unreachable: bool) -> str | None:
-        """Returns a sentence that says which profile or admin.properties was used or skipped, to append to an error
-        message.
+        """Returns a sentence about the connection settings, for the end of an error message. Returns None if there is
+        nothing to add.
 
-        Returns None if there is nothing to add.
+        If the command used a profile or admin.properties, the sentence names that file. If the command skipped such a
+        file and the cluster is unreachable, the sentence says why the file was skipped.
         """
         if self.saved_as is not None:
             return f"The command used {self.saved_as}."

@@ -7,9 +7,10 @@ Releases are installed side by side, and one link selects the current one.
 
 - micromamba builds the runtime, and `tar` unpacks it. The shell script at the start of the package is our own, because
   it must check glibc and the free space first, and unpack on the file system of the installation.
-- An upgrade runs the code of the new release, and a rollback runs the code of the previous release. So a rollback works
-  even if the new release is broken. But only the new release knows what an older release cannot handle. So the new
-  release writes checks for that into the rollback script (`downgrade_checks.py`).
+- An upgrade runs the code of the new release. A rollback runs the code of the previous release, and so works even if
+  the new release is broken.
+- The previous release cannot know which newer features make a rollback unsafe. So the new release writes checks for
+  those features into the rollback script (`downgrade_checks.py`).
 - Links and files change while the old node still runs, and then systemd restarts it. So an interruption never leaves
   the node stopped.
 - An upgrade may edit the configuration files that `barnabas init` generated, and records which keys it changes. A

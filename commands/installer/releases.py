@@ -2,9 +2,9 @@
 repeatable.
 
     releases/NAME/          a package's files
-    releases/venv/          a release that links to the virtual environment used before an upgrade
+    releases/venv/          a release that links to a virtual environment, if Barnabas ran from one before an upgrade
     current                 a link to the active release
-    bin/barnabas            a link through `current`, or a virtual environment's own script
+    bin/barnabas            a link to `current/bin/barnabas`, or a script if Barnabas runs from a virtual environment
     bin/barnabas-rollback   a script that returns to the previous release
     upgrade.json            a description of the last upgrade
 
@@ -41,10 +41,10 @@ LINK_FOLDER: Final = Path("/usr/local/bin")
 VENV_MARKER: Final = "pyvenv.cfg"
 EXECUTABLE: Final = 0o755
 _FIRST_WITH_LEVEL_WARNING: Final = "0.6.0"
-"""The first release whose installer can print the warning that a rollback has not checked the feature levels.
+"""The first release whose installer warns if it cannot check the cluster's feature levels during a rollback.
 
-A rollback runs the installer of the release that it returns to. An older installer lacks this warning, so the rollback
-script has to print the warning instead.
+A rollback runs the installer of the release that it returns to. If that release is older than this version, the
+rollback script prints the warning instead.
 """
 _TEMPORARY: Final = ".barnabas-temporary"
 """The name of the installer's temporary folder. Only the process that holds the installation's lock uses the folder.
@@ -254,8 +254,9 @@ def _is_held_by_package(unpacked: Path) -> bool:
 
 
 def _write_if_changed(file: Path, content: bytes, mode: int) -> None:
-    """Writes a file unless it already has this content, so that a finished installer command can be repeated even on a
-    full disk.
+    """Writes a file, unless it already has this content.
+
+    Skipping the write lets a user repeat a successful installer command even if the disk is full.
     """
     if not (file.exists() and file.read_bytes() == content):
         write_file(file, content, mode)

@@ -42,10 +42,10 @@ class FileEdit(Struct, frozen=True):
         return FileEdit(self.file, self.new, self.old, self.new_header, self.old_header)
 
     def select_changes(self, present: Mapping[str, str]) -> dict[str, str | None]:
-        """Returns the part of this edit that can still be applied, as the new value for each key.
+        """Returns the changes of this edit that still apply to the file. The result maps each key to its new value.
 
-        `present` has the file's current values. A key is included only if it still has the value that the edit expects
-        to replace (`self.old`).
+        `present` has the file's current values. A key is included only if its current value equals its value in
+        `self.old`.
         """
         return {key: value for key, value in self.new.items() if present.get(key) == self.old[key]}
 
@@ -100,14 +100,16 @@ class Action(Enum):
     RESTART_WATCHER = auto()
     """Restarts the watcher (`doctor --watch`).
 
-    This step comes after the node's restart, because the watcher of release 0.4.0 reports every problem immediately at
-    startup. In the opposite order, it would report the restarting node as down.
+    The node must be restarted before the watcher. In release 0.4.0, a watcher that has just started reports every
+    problem without delay. Such a watcher would report a restarting node as down.
     """
     FINISH = auto()
 
 
 def choose_installation(stored: Upgrade | None, active: str | None, release: str, edits: Sequence[FileEdit]) -> Upgrade:
-    """Decides how to install `release`, and returns the upgrade or rollback to start or resume.
+    """Decides how to install `release`, and returns the `Upgrade` to carry out.
+
+    The result is usually a new upgrade. It can also continue the last upgrade, or roll that upgrade back.
 
     `stored` is the record of the last upgrade. `active` is the release that the `barnabas` command runs now. `edits`
     are the changes that the generated configuration files still need.
@@ -218,12 +220,13 @@ def find_python(command_line: str) -> str | None:
 
 
 def choose_command_line(unit: str, effective: str, generated: str | None, programs: Sequence[str]) -> str | None:
-    """Returns a new ExecStart line that makes a systemd unit run `programs[0]`.
+    """Returns a new ExecStart line for a systemd unit, so that the unit will run the program `programs[0]`.
 
-    Returns None if the unit already runs one of `programs`. Raises SetupError if the user has customized the line.
+    `effective` is the unit's current ExecStart line, with drop-in files applied. If that line already runs one of
+    `programs`, no change is needed and the result is None.
 
-    `effective` is the ExecStart that applies now, after drop-ins. `generated` is the ExecStart in the unit file, or
-    None if `init` did not write that file.
+    `generated` is the line in the unit file itself, or None if `barnabas init` did not write that file. Only a line
+    from `init` is replaced. If the user has customized the line, this function raises SetupError.
     """
     if any(each in effective for each in programs):
         return None

@@ -1,4 +1,7 @@
-"""`kafka-get-offsets`: the start offsets, end offsets or offsets by time of partitions. Counterpart: GetOffsetShell."""
+"""`kafka-get-offsets`: prints each partition's start offset, its end offset, or its offset at a given time.
+
+Counterpart: GetOffsetShell.
+"""
 
 from __future__ import annotations
 

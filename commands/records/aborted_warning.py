@@ -71,8 +71,9 @@ class QueueAbortedWarning(AbortedWarning):
 class GroupAbortedWarning(AbortedWarning):
     """Warns that the output of `consume` with a consumer group may contain aborted records.
 
-    The warning is needed if any printed record belongs to a transaction. librdkafka does not reveal that. So this class
-    fetches a few offsets again with read_committed, and looks for a transaction in the responses.
+    The warning is needed if any printed record belongs to a transaction. But librdkafka does not say whether a record
+    is transactional. So this class sends a few Fetch requests of its own with read_committed, and looks for a
+    transaction in the responses.
 
     A transaction ends with a marker, which takes an offset but is never printed. So two kinds of fetches find every
     transaction:

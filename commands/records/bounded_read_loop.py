@@ -33,9 +33,9 @@ class Bounds(NamedTuple):
     offsets: Mapping[TopicPartition, int] = {}
     """The offset at which reading stops in each partition. The record at that offset is not printed."""
     is_end_enough: bool = False
-    """Whether to stop reading a partition as soon as the consumer finds no more records there.
+    """Whether reading also stops at the end of a partition's log, even before the stop offset in `offsets`.
 
-    If False, the consumer waits for new records until it reaches the partition's offset in `offsets`.
+    If False, the consumer waits at the end of the log for new records, until it reaches the stop offset.
     """
     unstable: Collection[TopicPartition] = ()
     """The partitions that have an open transaction before their end offset. A read_committed consumer stops at that

@@ -65,10 +65,10 @@ class ChangeDetector:
                 self._check_cell(name, bytes(fields[name]), cells[name], type_)
 
     def check_missing_fields(self, columns: Collection[str]) -> None:
-        """Warns if a field that is missing from a record would get a value when `produce` reads the CSV back.
+        """Warns if `produce` would fill in a missing field when it reads the CSV back.
 
-        A missing field is printed as an empty cell, which `produce` may read back as null or as an empty string.
-        `columns` names the fields to check.
+        If a record lacks a field, the field is printed as an empty cell. `produce` may read that cell as null or as an
+        empty string. `columns` names the fields to check.
         """
         for type_, common in self._common_fields.values():
             for name in (each for each in columns if each not in common):

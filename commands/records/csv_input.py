@@ -1,8 +1,8 @@
 """Converts the rows of a CSV file to records, whose values are JSON objects with a field for each column.
 
 - Without a schema, every cell stays a string, because `007` and `1.10` are not always numbers.
-- A cell such as `NULL` means null if its field cannot hold text. In a text field, it means null only if the user has
-  listed it with `--null`.
+- The cell `NULL` means null in a non-text field, such as a number. In a text field, the cell stays the string "NULL",
+  unless the user passes `--null NULL`. Similar markers, such as `NA`, work the same way.
 - A repeated header, as in concatenated files, is skipped with a warning.
 - If the rows end in CRLF, a CRLF inside a cell becomes LF, with a warning. `--keep-crlf` turns this off.
 """
@@ -139,7 +139,8 @@ class CsvReader:
     def _parse_whole(self, column: _Column) -> Any:
         """Parses a cell that holds an entire key or value, rather than one field of it.
 
-        `consume` writes such a cell as JSON, so a string in it may have JSON quotes.
+        In the key and value columns, `barnabas consume` writes JSON. For example, it writes the string abc as `"abc"`.
+        So this method also accepts JSON in those columns.
         """
         cell = self._row.cells[column.place]
         is_json = cell.startswith('"') or (cell == "null" and column.type.is_nullable) or column.type.kind is Kind.ANY

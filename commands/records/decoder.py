@@ -39,9 +39,10 @@ class RecordDecoder:
         """Creates a decoder for the command's options. Raises ClientError if `--decode` is given and no registry is
         known.
 
-        Set `is_copy` if `produce` may read the output. A decoded Protobuf value then includes its message name, which
-        `produce` needs to encode the value again. With `quotes_text`, a key or value that decodes to plain text is
-        returned as a quoted JSON string.
+        Set `is_copy` if the user might feed the output to the `produce` command. A decoded Protobuf value then includes
+        its message name, because `produce` needs that name to encode the value again.
+
+        With `quotes_text`, a key or value that decodes to plain text is returned as a quoted JSON string.
         """
         self._options = options
         self._uses_schemas = uses_schemas

@@ -113,11 +113,11 @@ class RecordEncoder:
             yield record._replace(key=key, value=value, headers=list(headers))
 
     def _warn_about_copy(self, origin: str) -> None:
-        """Warns if records copied from the topic `origin` may end up in another union branch when they are encoded.
+        """Warns if copying records from the topic `origin` may move a union value to a different branch of its union.
 
-        `consume --decode` prints a union's value without the branch name, unless the value is ambiguous in the writer's
-        schema. The encoder then has to pick the branch by the value's fields. If it uses another version of the schema,
-        those fields may fit another branch better.
+        `consume --decode` prints a union value without its branch name, unless the value is ambiguous in the writer's
+        schema. So the encoder has to pick the branch from the value's fields. The encoder may have another version of
+        the schema than the writer had. In that version, the fields may fit a different branch better.
         """
         for part in filter(None, (self.key, self.value)):
             if pair := part.find_changed_branch(origin):

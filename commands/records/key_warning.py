@@ -36,7 +36,10 @@ if TYPE_CHECKING:
     from client.schemas.serde import Serde
 
 REGISTRY_TIMEOUT_S: Final = 10.0
-"""The timeout of schema registry requests. It is long enough for a node to start its registry on the first request."""
+"""The timeout of schema registry requests.
+
+A node starts its built-in registry only when the first request arrives. The timeout leaves enough time for that start.
+"""
 READ_TIMEOUT_S: Final = 3.0
 PARTITIONS_READ: Final = 3
 OFFSETS_READ: Final = 20

@@ -39,8 +39,12 @@ def client_settings(
 ) -> dict[str, Any]:
     """Merges the client properties from all sources, and translates them into librdkafka settings.
 
-    The properties file overrides `defaults`. `told` has the properties derived from the command's options, and
-    overrides the file; its None values are ignored. Properties given with -X override everything else.
+    Each source overrides the ones before it:
+
+    1. `defaults`.
+    2. The properties file.
+    3. The argument `told`: the properties derived from the command's options. Its None values are ignored.
+    4. The properties given with -X.
     """
     files = [] if options.command_config is None else [options.command_config]
     in_files = client_properties(*files, servers=bootstrap_of(options))

@@ -72,9 +72,9 @@ class ShareReadLoop(ReadLoop):
     def _next(self, timeout_s: float) -> Records | None:
         """Returns the next records from the share group, or None if there are none.
 
-        If `timeout_s` is zero, the method returns only records that it has already fetched. Otherwise it may fetch,
-        which acquires new records from the group. Before such a call, `ReadLoop` writes the earlier records to the
-        output and acknowledges them.
+        If `timeout_s` is zero, the method returns only records that it has already fetched. With a positive timeout it
+        may fetch, which acquires new records from the group. `ReadLoop` passes a positive timeout only after writing
+        the earlier records to the output and acknowledging them.
         """
         if not self._found and timeout_s:
             left = RECORDS_MAX if self._maximum is None else self._maximum - self.count

@@ -41,10 +41,11 @@ class SizeLimits:
         return _JAVA_BATCH_BYTES if limit is None else max(limit, 1)
 
     def check(self, topic: str, record: ProducerRecord) -> bool:
-        """Returns whether a record might exceed the topic's max.message.bytes. False means that it certainly fits.
+        """Checks a record's size against the topic's max.message.bytes. There are three outcomes:
 
-        True means that only the broker can tell, for example because the record will be compressed. Raises ClientError
-        if the record is certainly too large.
+        - The record certainly fits: returns False.
+        - Only the broker can tell, for example because the record will be compressed: returns True.
+        - The record is certainly too large: raises ClientError.
         """
         size = len(record.value or b"") + len(record.key or b"")
         for name, value in record.headers:

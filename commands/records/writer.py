@@ -19,9 +19,9 @@ from protocol.errors import ErrorCode
 SLICE_S: Final = 0.2
 """The longest time that one wait for deliveries may block inside librdkafka. Ctrl-C is not noticed during that time."""
 EXPLAIN_AFTER_WAITS: Final = 5
-"""The delay after which an interrupted command prints why it is still running: it has records to deliver.
+"""How long an interrupted command waits for its queued records before it prints a message about the wait.
 
-The delay is counted in waits of `SLICE_S` seconds.
+The unit is `SLICE_S` seconds.
 """
 ROOM_POLL_S: Final = 0.01
 RECORD_OVERHEAD_BYTES: Final = 10
@@ -84,9 +84,10 @@ class Writer:
                 self._drop_refused()
 
     def wait_for_room(self, is_stopping: Callable[[], object]) -> None:
-        """Waits until the queued records are below their byte limit (`window`), or `is_stopping` returns true.
+        """Waits until the producer's queue has room for more records, or until `is_stopping` returns true.
 
-        Call it whenever `window.is_full`. Otherwise, later records would time out in the queue on a slow link.
+        Call this whenever `window.is_full`. A record's delivery timeout already runs while the record is queued. So on
+        a slow link, records would time out if the queue kept growing.
         """
         with self._translate_errors():
             while self.window.is_full and not is_stopping():

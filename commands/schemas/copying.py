@@ -179,9 +179,10 @@ class SchemaCopy:
         """Returns the settings to change in the destination registry, by subject or context. The key None stands for
         the default context.
 
-        A context is a namespace for subjects, and has default settings for them. Normally these defaults are copied
-        from the source registry. But the destination may have additional subjects in the same context, and their
-        settings must not change. In that case, the source's defaults are set on each copied subject instead.
+        A context is a namespace for subjects, and has default settings for them. Normally a context's defaults are
+        copied from the source registry. But a context in the destination may also hold subjects that the source lacks,
+        and new defaults would affect those subjects. Such a context keeps its defaults. Each copied subject then gets
+        the source's defaults as its own settings.
         """
         source = self.source.registry
         destination = self._destination.registry

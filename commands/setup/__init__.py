@@ -18,11 +18,11 @@ The other design rules:
 - Users' edits are kept. A command generates each file twice, once for the old state and once for the new. It changes
   only the keys that differ between the two. A file's header lets a later release update the defaults that were not
   edited.
-- Users may overwrite the file `cluster.key` with an older or newer cluster key. So the file may differ from the key
-  that the host was set up with. A command reads the old state from the node's files instead, and from a hidden copy of
-  the key (`host_keys.py`).
-- The backup's URL and secret always change together. If copies of the cluster key disagree about them, the values that
-  the running nodes use win (`rules/backups.py`).
+- Users may overwrite the file `cluster.key` with an older or newer cluster key. So a command cannot learn from that
+  file how the host was set up. The command reads the old state from the node's files and from a hidden copy of the key
+  (`host_keys.py`).
+- The backup's URL and secret always change together. If copies of the cluster key disagree about them, the command
+  takes the values from the running nodes (`rules/backups.py`).
 - A new or restored node gets its settings from the cluster, because settings in a saved key would go out of date.
   Brokers report their settings to `join` through a private DescribeConfigs key. For a restore, they also store them in
   each backup point (`config/cluster_settings.py`).

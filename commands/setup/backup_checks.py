@@ -45,10 +45,9 @@ def check_same_history(setup: NodeSetup, latest: PointHeader) -> None:
 def check_agreement(setup: NodeSetup, cluster: Membership, known: Sequence[ClusterKey]) -> bool:
     """Returns whether all other nodes are running, and use the same backup URL and secret as this host.
 
-    If they do, the function also finishes an incomplete move of the backup. When a backup moves to a new URL, the old
-    URL gets a "backup has moved" marker. A marker at the current URL is wrong, and may be left from an interrupted
-    move. If the function finds such a marker, it marks the cluster's former backups as moved, and removes the wrong
-    marker.
+    Before it returns True, this function also finishes any interrupted move of the backup to a new URL. After a
+    complete move, each former URL has a "backup has moved" marker, and the current URL has none. So if the current URL
+    has a marker, the function writes markers to the former URLs, and then deletes the marker at the current URL.
     """
     installation, key = setup.installation, setup.key
     others = [each for each in cluster.members.values() if each.id % NODE_IDS_APART != setup.node.id]

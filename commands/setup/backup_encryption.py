@@ -1,4 +1,7 @@
-"""`init --encrypt-backup`: adds a backup secret to the cluster key, and tells the user what is encrypted.
+"""`init --encrypt-backup`: turns on backup encryption, and tells the user what is encrypted.
+
+The backup is encrypted with a secret. That secret is stored in the *cluster key*, a file that also holds the cluster's
+CA and addresses.
 
 The secret of an existing backup never changes: a new secret needs a new backup URL. The secret is removed from the
 cluster key only if the cluster goes back to an earlier, unencrypted backup.
@@ -64,8 +67,11 @@ def apply_option(
 def check_change(setup: NodeSetup, old_key: ClusterKey) -> None:
     """Checks that the cluster can switch from the backup secret in `old_key` to the secret in `setup.key`.
 
-    The user must confirm the replacement of an existing secret, so this function adds a question to `setup.plan`. If
-    `old_key` has no secret, the switch turns encryption on. SetupError is then raised unless all nodes can encrypt.
+    There are two kinds of switch:
+
+    - An existing secret is replaced. The user must confirm that, so this function adds a question to `setup.plan`.
+    - `old_key` has no secret, so encryption is being turned on. Raises SetupError unless the cluster is running and all
+      its nodes support encryption.
     """
     if setup.key.backup_secret == old_key.backup_secret:
         return

@@ -4,13 +4,15 @@ The cluster key, a file that the user saves for restores, contains the backup's 
 to a new URL, and the user later restores with a key that was saved before the switch. That would restore outdated
 records from the old backup. To prevent this, the old backup gets a marker: a file that holds the new URL.
 
-The current backup has no marker. Only the setup commands write markers. So restoring a backup read-only, or into a fork
-(a separate copy of the cluster), does not mark the backup as moved.
+The current backup has no marker. Only the setup commands write markers. No marker is written by a read-only restore, or
+by a restore into a fork (a separate copy of the cluster).
 
 A marker is normally encrypted with the old backup's secret. The command may lack that secret, for example after the
-cluster was restored from an earlier backup. The command then writes the marker unencrypted. Without the secret, it also
-cannot check whether the old URL now holds another cluster's backup. So an unencrypted marker has this cluster's id on a
-second line, and other clusters ignore the marker.
+cluster was restored from an earlier backup. The command then writes the marker unencrypted.
+
+Without the secret, the command cannot read the backup at the old URL. That backup might belong to another cluster by
+now. So an unencrypted marker has this cluster's id on a second line, and a cluster with a different id ignores the
+marker.
 """
 
 from __future__ import annotations
@@ -101,8 +103,8 @@ def list_left_backups(installation: Installation, key: ClusterKey, known: Sequen
 def record_move(installation: Installation, key: ClusterKey, left: Sequence[ClusterKey]) -> None:
     """Records that the backup has moved to the URL in `key`.
 
-    `left` has a cluster key for each former backup. Each former backup gets a marker with the new URL. Any marker at
-    the new URL is removed.
+    The argument `left` lists the backups that the cluster no longer uses, each as a cluster key. Each of those backups
+    gets a marker with the new URL. Any marker at the new URL is removed.
     """
     for old in left:
         try:

@@ -53,10 +53,9 @@ class RequestedAccess(NamedTuple):
     False if that prefix is already in use.
     """
     updates_folder: bool = False
-    """Whether `--update-settings` is updating a client's settings folder from an older release.
+    """Whether `--update-settings` is updating a client's settings folder that an older release has written.
 
-    Such a folder shows that an older release set up the client. Older releases gave a client no ACL for its dead letter
-    topics, so the update may add that ACL.
+    Older releases gave a client no ACL for its dead letter topics, so the update may add that ACL.
     """
 
 

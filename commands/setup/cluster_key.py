@@ -80,7 +80,9 @@ class ClusterKey(msgspec.Struct, frozen=True, kw_only=True):
     When copies of the key are merged, these numbers keep an older copy from undoing a change.
     """
     user_id: int | None = None
-    """The Unix user id that runs the node. A backup in a shared folder needs the same id on all hosts."""
+    """The id of the Unix user that runs the node. If the hosts write the backup to a shared folder, this user must have
+    the same id on all hosts.
+    """
 
     def __repr__(self) -> str:
         return f"ClusterKey({self.cluster_id})"
@@ -115,8 +117,10 @@ class ClusterKey(msgspec.Struct, frozen=True, kw_only=True):
         """Returns the revision of one part of the cluster key, such as its CA or its backup. A higher revision is
         newer.
 
-        Returns 0 for a part that has never been set. Keys from older releases have no revision for the CA, which also
-        gives 0.
+        Returns 0 for a part that has never been set.
+
+        A cluster key from an older release has no `revisions`. In such a key, the CA has revision 0, and any other part
+        that is set has the revision `settings_revision`.
         """
         is_set = part in self.watch_variables or (part in (BACKUP, CREDENTIALS) and self.backup_url is not None)
         return self.revisions.get(part, self.settings_revision if is_set else 0)

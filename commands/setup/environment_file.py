@@ -50,8 +50,10 @@ def read_variables(file: Path, *, is_for_systemd: bool = False) -> dict[str, str
 def read_credentials(file: Path) -> dict[str, str]:
     """Reads an object store's credentials from a file of NAME=VALUE lines.
 
-    Unlike in systemd's files, a comment may follow a value. A line that looks mistyped raises SetupError or
-    ClientError. If it were accepted, the store would only report invalid credentials, without naming the cause.
+    A comment may follow a value, although systemd's environment files do not allow that.
+
+    Raises ClientError if the file cannot be read, and SetupError if a line looks mistyped. An undetected typo would
+    only make the store report invalid credentials, with no hint of the cause.
     """
     variables: dict[str, str] = {}
     for number, line in read_entries(file):

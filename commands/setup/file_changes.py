@@ -26,8 +26,10 @@ _SHOWN_KEYS: Final = re.compile(
 )
 """Matches keys whose values are safe to print when a setup command shows its planned file changes.
 
-Two kinds of values are printed even if their key does not match: values in systemd units, and values of known broker
-settings. But a broker setting that is marked as secret never has its value printed.
+Two cases do not use this pattern:
+
+- A known broker setting has its value printed unless the setting is marked as secret.
+- Any other key in a systemd unit always has its value printed.
 """
 _ADVICE: Final = "Keep this line. You may edit the others: commands change only the keys in their plan."
 
@@ -38,8 +40,9 @@ class FileChange(NamedTuple):
     mode: int
     description: list[str]
     values: Mapping[str, Any] | None = None
-    """The changed keys with their new values. Empty if only the header changes, and None if the whole file is
-    written.
+    """The changed keys with their new values, or None if the whole file is written.
+
+    The mapping is empty if an upgrade changes only the header comment at the top of the file.
     """
 
 

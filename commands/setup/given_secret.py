@@ -1,6 +1,7 @@
-"""Finds a backup secret that the user supplied outside the cluster key, such as in an environment variable.
+"""Finds a backup secret that the user has supplied, for example in an environment variable or a settings file.
 
-A command must either use this secret or fail. Silently ignoring the secret is never allowed.
+The secret normally comes from the cluster key file (`cluster_key.py`), which this module does not search. If the user
+supplies a secret, a command must either use that secret or fail.
 """
 
 from __future__ import annotations

@@ -89,8 +89,8 @@ def _find_state_folder() -> Path:
 
 
 def _plan_local_node(local: NodeSetup, cluster: Membership) -> bool:
-    """Plans to update the files of this machine's node with higher default replication factors and the cluster's
-    current addresses.
+    """Plans two changes to the files of this machine's node: raising its default replication settings, and storing the
+    cluster's current addresses.
 
     Returns whether the node must restart.
     """

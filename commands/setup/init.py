@@ -1,7 +1,8 @@
 """`barnabas init`: creates a new single-node cluster, or restores a cluster from its cluster key and its backup.
 
-A new cluster always gets a new CA. So an `init` that a script repeats on a rebuilt machine cannot split the old
-cluster: no node or client of the old cluster trusts the new one.
+A new cluster always gets a new certificate authority (CA). Suppose that a machine of an existing cluster is rebuilt,
+and a script runs `init` there again. That creates a second cluster with a different CA. The first cluster's nodes and
+clients do not trust this CA, so they cannot end up divided between the two clusters.
 """
 
 from __future__ import annotations
@@ -194,9 +195,9 @@ def _apply_options(
 
 
 def _plan_host(installation: Installation, node: NodeSpec, key: ClusterKey) -> tuple[NodeSetup, PointHeader | None]:
-    """Checks the host and the backup's store, and plans the steps that prepare both.
+    """Plans the steps that prepare this host for the node and give the node access to the backup.
 
-    Returns the new `NodeSetup`, and the newest backup point if there is one.
+    Returns a `NodeSetup` with these steps, and the newest backup point if there is one.
     """
     setup = NodeSetup(Plan(), installation, node, key)
     setup.plan_host()

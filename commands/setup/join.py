@@ -142,8 +142,9 @@ def _check_same_history(setup: NodeSetup, cluster: Membership, directories: LogD
 def _update_key(
     setup: NodeSetup, cluster: Membership, keys: HostKeys, options: argparse.Namespace, *, has_data: bool
 ) -> tuple[ClusterKey, bool]:
-    """Updates the cluster key with the addresses and the backup that the running cluster uses, since a saved key may be
-    outdated.
+    """Brings the cluster key up to date with the running cluster.
+
+    The key contains the nodes' addresses and the backup's location. Both may have changed since the user saved the key.
 
     Returns the updated key, and whether the user must save a new copy of the key.
     """

@@ -53,13 +53,14 @@ def choose_node_variables(
 ) -> dict[str, str | None]:
     """Returns the variables to write to node.env for the cluster key `key`. A value of None removes the variable.
 
-    The variables are the backup's credentials and its secret. The user may have edited them in node.env. A variable
-    counts as unedited if it has the value from one of the host's previous cluster keys (`before`).
+    A cluster key supplies two kinds of variables: the credentials for the backup's store, and the secret that encrypts
+    the backup. The user may have edited these variables in node.env. A variable counts as unedited if its value comes
+    from one of the host's previous cluster keys (`before`).
 
     - An unedited variable is updated.
-    - An edited credential is kept, unless the backup's URL or secret changes.
-    - If `key` has a backup secret, that secret is written even over an edit. Otherwise the node would encrypt the
-      backup with a secret that the user's saved cluster key lacks.
+    - An edited credential is normally kept. It is overwritten if `key` changes the backup's URL or the secret.
+    - An edited secret is overwritten if `key` has a secret. Otherwise the node would encrypt the backup with a secret
+      that is not in the user's saved cluster key.
     """
     present = read_settings(installation.node_variables)
     names = {name for each in before for name, value in each.node_variables.items() if present.get(name) == value}
@@ -71,13 +72,14 @@ def choose_node_variables(
 
 
 def find_unapplied_variables(installation: Installation, old: ClusterKey, key: ClusterKey) -> list[str]:
-    """Returns a warning for each variable of the cluster key that is missing or different in node.env or watch.env.
+    """Returns warnings about variables of the cluster key `key` that are missing or different in node.env or watch.env.
 
-    Variables that change between the keys `old` and `key` are not checked.
+    Use this if the host has no record of the key from which those files were generated. A difference then has two
+    possible causes: the user has edited the variable, or has replaced cluster.key. The command cannot tell which value
+    the user wants, so it only warns.
 
-    This is for a host that does not know from which cluster key the two files were generated. The user may have edited
-    the variable, or may have replaced cluster.key with another key. The command cannot tell which value the user wants,
-    so it only warns.
+    `old` is the host's key before this command. A variable is checked only if `old` and `key` give it the same value.
+    node.env is not checked if the backup's URL or secret changes.
     """
     files = [(installation.watch_variables, old.watch_variables, key.watch_variables)]
     if old.backup == key.backup:
@@ -94,12 +96,14 @@ def find_unapplied_variables(installation: Installation, old: ClusterKey, key: C
 def build_notice(
     installation: Installation, key: ClusterKey, before: Sequence[ClusterKey], *, is_required: bool
 ) -> list[str]:
-    """Returns the lines that ask the user to save a new copy of the cluster key.
+    """Returns the lines that ask the user to save a new copy of the cluster key, or an empty list if the user's copy is
+    still good.
 
-    Saving is necessary if the CA, the backup or an alert receiver has changed. `is_required` makes it necessary in any
-    case. If saving is unnecessary, the list is empty.
+    A new copy is needed if the CA, the backup or an alert receiver has changed. If `is_required` is True, the lines are
+    returned even without such a change.
 
-    `before` has the host's previous keys, beginning with the key that the host's files were generated from.
+    `key` is compared with the host's previous keys, `before`. The host's configuration files were generated from
+    `before[0]`.
     """
     changed = {name for each in before for name in describe_changes(each, key)}
     has_new_settings = not changed.isdisjoint(SETTINGS)

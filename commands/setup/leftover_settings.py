@@ -33,10 +33,9 @@ _ALL: Final = "*"
 def plan_removal(setup: NodeSetup, directories: LogDirectories, *, is_new_member: bool = False) -> None:
     """Plans to remove the dynamic settings that this node would inherit from an earlier node or disk.
 
-    A new node with no formatted disk loses all dynamic settings that the cluster has stored for its id.
-
-    On any other node, only cordons are removed. A cordon is a setting that keeps new replicas off a log directory. It
-    is removed only from the directories that the plan will format.
+    - If the node is new to the cluster and has no formatted disk, the plan removes all dynamic settings for its id.
+    - Otherwise the plan removes only the cordons of the log directories that it will format. A cordon is a setting that
+      keeps new replicas off a log directory.
 
     Call this after adding the plan step that starts the node.
     """

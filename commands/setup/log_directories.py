@@ -60,7 +60,9 @@ def _find_own(directory: Path, node: NodeSpec) -> Path:
 
 
 def check_directories(installation: Installation, node: NodeSpec, cluster_id: str) -> LogDirectories:
-    """Returns the node's log directories. Raises SetupError if a directory neither belongs to this node nor can be
+    """Checks the node's log directories, and returns them.
+
+    Raises SetupError if a formatted directory does not belong to this node, or if an unformatted directory cannot be
     formatted.
     """
     found = read_directories(installation, node)
@@ -87,8 +89,8 @@ def has_partitions(directory: Path) -> bool:
 def ask_about_empty(plan: Plan, directories: LogDirectories) -> None:
     """Makes the plan ask for confirmation before it formats an empty log directory, whose disk may just be unmounted.
 
-    There is no question if the node has only one log directory, because formatting that directory is then the very
-    purpose of the command.
+    The plan does not ask if the node has only one log directory. Formatting that directory is then the purpose of the
+    command.
     """
     if directories.unformatted and len(directories.formatted) + len(directories.unformatted) > 1:
         plan.ask(

@@ -88,7 +88,7 @@ class Membership(NamedTuple):
 
 
 def set_addresses(key: ClusterKey, of_brokers: Iterable[object], of_controllers: Iterable[object]) -> ClusterKey:
-    """Returns the cluster key with these broker and controller addresses.
+    """Returns a copy of the cluster key in which the stored broker and controller addresses are replaced.
 
     The addresses are sorted, so that the same addresses always produce the same files.
     """

@@ -71,7 +71,7 @@ class NodeSpec(NamedTuple):
     is_controller: bool = True
 
     def find_data(self) -> Path:
-        """Returns the node's data folder: `data`, or a subfolder of it if the service runs with `--processes`."""
+        """Returns the folder with the node's data: `self.data`, or the node's subfolder of it under `--processes`."""
         return Path(find_own_folder(str(self.data), self.id))
 
     @property

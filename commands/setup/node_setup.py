@@ -70,7 +70,8 @@ class WantedFiles(NamedTuple):
     forces_reminder: bool = False
     """Whether to always remind the user to save a copy of the cluster key.
 
-    If True, the reminder appears even if the key's CA, backup and alert receivers stay the same.
+    Normally the reminder appears only if one of these parts of the key has changed: the CA, the backup settings or the
+    alert receivers.
     """
 
     def with_settings(self, settings: Mapping[str, str | None]) -> WantedFiles:
@@ -155,9 +156,10 @@ class NodeSetup:
                 self.plan.add(f"Create the system user {SERVICE_USER}", lambda: create_service_user(user_id))
 
     def plan_backup_move(self, known: Sequence[ClusterKey]) -> None:
-        """Plans to write a "backup has moved" marker into each backup that the cluster used in the past.
+        """Plans to write the backup's current URL to each location where the cluster used to keep its backup.
 
-        Those backups are found through the URLs in the `known` cluster keys.
+        A cluster key contains the URL of the backup. So the former locations are found through `known`, the other known
+        versions of the cluster key.
         """
         if left := backup_moves.list_left_backups(self.installation, self.key, known):
             urls = ", ".join(str(each.backup_url) for each in left)

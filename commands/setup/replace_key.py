@@ -142,8 +142,8 @@ def _plan_client_folders(
 def _end_tokens(setup: NodeSetup, missing: list[str]) -> None:
     """Revokes all delegation tokens during `replace-key`.
 
-    The function stores the built-in users' passwords again, for the sake of a side effect: storing a super user's
-    password makes the controller remove all tokens.
+    The controller removes all tokens whenever a super user's password is stored. To trigger that removal, this function
+    stores the built-in users' passwords again.
 
     `missing` lists the controllers that do not accept the new cluster key yet. If there are any, the function does
     nothing. Revoking would be useless at that time, because anyone with the old key could still create new tokens.

@@ -40,9 +40,10 @@ def choose_source(
     secret: GivenSecret | None,
     options: argparse.Namespace,
 ) -> ClusterKey:
-    """Returns a copy of the cluster key `newest` with the URL, credentials and secret of the backup to restore.
+    """Chooses the backup to restore, and returns a cluster key for that backup.
 
-    The user may restore a backup that the cluster used earlier. That backup may have an older secret, or none.
+    The result is a copy of the cluster key `newest`. Its backup URL, credentials and secret may differ, because the
+    user may restore a backup that the cluster used earlier. Such a backup may have an older secret, or none.
     """
     if not (newest.backup_url or options.backup):
         raise SetupError("the key names no backup. If the cluster got one later, add --backup URL")

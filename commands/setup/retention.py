@@ -36,13 +36,13 @@ def _store_retention(setup: NodeSetup, value: str) -> None:
 
 
 def describe_hold(setup: NodeSetup) -> list[str]:
-    """Returns a warning for the command's summary if retention is on hold on the node, and otherwise no lines.
+    """Returns the lines of a warning if retention is on hold on the node. Otherwise returns an empty list.
 
-    "On hold" means that server.properties sets an unlimited default retention time. The setup command writes that
-    setting if a node has data whose former retention settings are unknown.
+    The setup command may find existing data on a node, and not know how long that data should be kept. The command then
+    puts retention on hold: it writes an unlimited default retention time to server.properties.
 
-    This function asks the running node, because the file does not show whether the hold is still in effect. The user
-    may have overridden the file with a dynamic, cluster-wide retention setting.
+    The user can end the hold with a dynamic, cluster-wide retention setting, which server.properties does not show. So
+    this function asks the running node instead of reading the file.
     """
     with setup.connect() as client:
         if not is_held(read_broker_settings(client, setup.node.id)):

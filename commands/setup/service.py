@@ -70,12 +70,12 @@ def _read_pending_choice(installation: Installation) -> HistoryChoice | None:
 
 
 def _list_awaited(choice: HistoryChoice | None) -> list[str]:
-    """Returns the address of the controller that this node must reach before it can start, as a one-item list.
+    """Returns the address of the controller that this node must reach before it can start, as a list of at most one
+    item.
 
-    The list is empty if there is no such controller.
-
-    When the nodes' metadata logs have diverged, the user runs `barnabas keep-history` to choose the controller whose
-    log is kept (`choice`). This node then waits for that controller, even if a majority of the other controllers is up.
+    Such a controller exists only after `barnabas keep-history`. The user runs that command when the nodes' metadata
+    logs have diverged, and chooses the controller whose log is kept (`choice`). This node must then reach the chosen
+    controller. A majority of the other controllers is not enough.
     """
     if choice is None or CONTROLLER not in choice.awaited_addresses:
         return []

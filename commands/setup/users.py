@@ -25,11 +25,12 @@ from protocol.sasl.scram import SCRAM_SHA_512
 _SERIALS: Final = range(1, 800)
 """The possible serial numbers of a cluster key. The serial number grows with each `replace-key`.
 
-The setup commands store the serial number in the built-in users' SCRAM iteration count. The count is
-GENERATED_ITERATIONS (4127) plus the serial number, so 4129 means serial number 2.
+The cluster must remember the serial number, so the setup commands encode it in the SCRAM credentials of the built-in
+users. They set each credential's iteration count to GENERATED_ITERATIONS (4127) plus the serial number. For example,
+4129 iterations mean serial number 2.
 
-A password that is set by hand typically has a count of 5000 or 8192. The range ends at 800, so that these counts are
-not mistaken for serial numbers.
+A password that is set by hand typically has 5000 or 8192 iterations. Those counts would mean the serial numbers 873 and
+4065, so this range ends below both.
 """
 BUILT_IN_USERS: Final = (ADMIN_USER, REGISTRY_USER)
 SCHEMAS: Final = Pattern(ResourceType.TOPIC, SCHEMAS_TOPIC, PatternType.LITERAL)
@@ -73,8 +74,10 @@ def find_key_serial(image: MetadataImage) -> int:
 
 
 def read_key_serial(client: Client) -> int | None:
-    """Asks a running cluster for the serial number of its cluster key. Returns None if no built-in user has a generated
-    password.
+    """Asks a running cluster for the serial number of its cluster key.
+
+    The number is encoded in the SCRAM iteration counts of the built-in users (see `_SERIALS`). Returns None if no count
+    encodes a number, for example because all passwords were set by hand.
     """
     return _find_serial(each.get(SCRAM_SHA_512.name, 0) for each in describe_passwords(client, BUILT_IN_USERS).values())
 

@@ -78,7 +78,10 @@ def unquote(value: Any) -> Any:
 
 
 def avro_duration(text: str) -> str:
-    """Converts the 12 bytes of an Avro duration to the text of an SQL INTERVAL."""
+    """Converts an Avro duration to the text of an SQL INTERVAL.
+
+    `text` has the duration's 12 bytes, decoded as Latin-1.
+    """
     return "{} months {} days {} milliseconds".format(*struct.unpack("<III", text.encode("latin-1")))
 
 
@@ -97,6 +100,8 @@ MESSAGES: Final[dict[str, tuple[FieldType, Convert]]] = {
 }
 """The well-known Protobuf messages, such as google.type.Date, that are converted to a single SQL value.
 
-Each message name maps to the resulting type and the conversion function. If the query names a field of such a message,
-the message stays a struct instead.
+Each message name maps to the resulting type and the conversion function.
+
+A message is not converted if the query accesses one of its fields, as in `birthday.year`. The message then stays a
+struct.
 """

@@ -1,6 +1,7 @@
-"""Warns about Avro schema changes after which Java and fastavro read different values from old records. Does no I/O.
+"""Warns about Avro schema changes that Java and fastavro handle differently. Does no I/O.
 
-Each function returns warnings. The warnings cover only fields that the query may use.
+After such a change, the two libraries read different values from the same old record. Each function returns warnings,
+but only for fields that the query may use.
 """
 
 from __future__ import annotations

@@ -54,9 +54,9 @@ class _summary(Generic[T]):
 
 class Default(NamedTuple):
     source: History
-    """The type that the field has in the schema version that declares this default.
+    """The field's `History` entry for the schema version that declares this default.
 
-    The type is given as a `History` entry, which links to the field's types in newer versions.
+    The entry gives the type of `value`, and links to the field's types in newer versions.
     """
     value: Any
 
@@ -101,10 +101,10 @@ class History:
 
     @_summary
     def elements(self, later: Mapping[Kind, History] | None) -> Mapping[Kind, History]:
-        """The element types of this array or map, in this schema version and all newer ones.
+        """The history of this array's or map's element type, in this schema version and all newer ones.
 
-        The entry for Kind.ARRAY covers the versions in which this type is an array. The entry for Kind.MAP covers the
-        versions in which it is a map.
+        A field can be an array in some versions and a map in others. So the result has up to two histories: one for the
+        array elements under Kind.ARRAY, and one for the map values under Kind.MAP.
         """
         later, kind = later or {}, self.type.kind
         if kind not in (Kind.ARRAY, Kind.MAP):
@@ -154,8 +154,9 @@ class RecordFields:
         self.histories: dict[int, History] = {}
         """The history of each field's type, by field id. The fields of the newest schema version come first.
 
-        Schema versions are added from newest to oldest. For example, suppose that versions 4, 3 and 2 have been added,
-        and a field exists only in 4 and 3. That field's history starts at version 3, and links to version 4.
+        Each value is the `History` entry for the oldest added version that has the field. Versions are added from
+        newest to oldest. For example, after versions 4, 3 and 2 were added, a field that version 2 lacks maps to its
+        entry for version 3.
         """
         self.own: dict[int, History] = {}
         """The histories of the fields that exist in the oldest schema version added so far, by field id."""
@@ -193,8 +194,8 @@ class RecordFields:
         3. A newer field lists the older field's name as an Avro alias.
         4. A newer field has the same name.
 
-        Suppose that `a` was renamed to `b` with the alias `a`, and a new field `a` was added. The old `a` then matches
-        `b`, as in Avro's specification.
+        For example, a newer version renames the field `name` to `title`, and gives `title` the alias `name`. It also
+        adds an unrelated field called `name`. By rule 3, the older field matches `title`, as in Avro's specification.
         """
 
         def find_unchanged(name: str) -> int | None:
@@ -220,9 +221,8 @@ class RecordFields:
 class _Reader(NamedTuple):
     """A union branch that may be able to read the values of a branch from an older schema version.
 
-    Several branches may be able to read the values. The branch in the nearest schema version is preferred, then the
-    best kind of match (`rank`), and then the first position in the union. The fields are in this order, so the
-    preferred `_Reader` sorts first.
+    If several branches can read the values, the `_Reader` that sorts first is used. The tuples sort by nearest schema
+    version, then by best kind of match (`rank`), and then by position in the union.
     """
 
     version: int
@@ -234,8 +234,8 @@ class _Reader(NamedTuple):
 class UnionBranches:
     """The branches of a union in one schema version and all newer versions.
 
-    `own` has the branches of the oldest of these versions. The branches of all the versions are kept in a lookup table.
-    `add_older` uses that table to link an older version's branches to newer branches.
+    `own` has only the oldest version's branches, by label. `_readers` is a lookup table that also covers the newer
+    versions. `add_older` uses the table to link an older version's branches to newer branches.
     """
 
     def __init__(self) -> None:

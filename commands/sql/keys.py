@@ -32,7 +32,10 @@ class _Operand(NamedTuple):
     topics: set[str]
     """The topics whose `_key` column this operand comes from."""
     has_quotes: bool = False
-    """Whether the operand itself includes JSON quotes, as a literal with `"` or a result of `to_json` does."""
+    """Whether the operand itself includes JSON quotes.
+
+    Examples are a string literal that contains `"`, and the result of `to_json`.
+    """
 
 
 def describe_quoted_keys(db: duckdb.DuckDBPyConnection, nodes: list[Node], topics: Collection[str]) -> Iterator[str]:

@@ -185,10 +185,11 @@ def _is_lambda_of(node: Node, variable: str) -> bool:
 
 
 def _apply(node: Node, first: set[Access], others: list[Node]) -> set[Access]:
-    """Returns the columns and nested fields that supply the result of the function call or operator `node`.
+    """Returns the columns and nested fields that the result of `node` comes from. `node` is a function call or an
+    operator.
 
-    `first` has the columns and fields that supply the first argument, and `others` are the remaining arguments. For
-    example, in `a->'b'`, `first` has the column `a`, and the result has the field `a.b`.
+    `first` has the columns and fields that the first argument comes from. `others` are the remaining arguments. For
+    example, for `a->'b'`, `first` has the column `a`, and the returned set has the field `a.b`.
     """
     text = literal_of(others[0]) if others else ""
     step = text if text and others[0]["literal"]["kind"] == "STRING" else ELEMENT

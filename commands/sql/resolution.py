@@ -26,9 +26,10 @@ _INTERVAL: Final = FieldType(Kind.DURATION, scale=3)
 class Branch(NamedTuple):
     resolution: Resolution
     named: dict[str, Resolution]
-    """A conversion for each name by which the query refers to this union branch.
+    """The conversions for a query that selects this union branch by name. The keys are the names as the query spells
+    them.
 
-    For example, `u.Sold` in a query refers to the branch `Sold` of the union `u`. The query then sees `u` as a struct
+    For example, `u.Sold` in a query selects the branch `Sold` of the union `u`. The query then sees `u` as a struct
     with a field `Sold`, and `named["Sold"]` produces that field's value.
     """
 
@@ -83,7 +84,8 @@ class Resolution:
     def branches(self) -> dict[str, Branch]:
         """The conversion for each branch of the union, by the branch's label in the writer's schema.
 
-        In two cases, the result also includes the branches that the newest schema version has added:
+        The newest schema version may have added branches that the writer's schema lacks. The result includes these
+        branches only if either of the following holds:
 
         - The query sees the union as a struct.
         - The union is the Kafka record's whole value, so the fields of its branches are the table's columns.

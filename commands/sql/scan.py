@@ -17,9 +17,10 @@ from protocol.errors import DecodeError
 from protocol.ids import TopicPartition
 
 SAMPLE: Final = 20
-"""How many offsets a query reads from a partition at least, even if the query's bounds exclude them.
+"""The minimum number of offsets to read from each partition that a query scans, if the partition has that many.
 
-The topic's columns are derived from the records that are read. So a query needs some records even if none matches.
+The topic's columns are derived from the records that are read. So a query needs some records even if its offset and
+time bounds exclude them all.
 """
 STALL_S: Final = 30.0
 

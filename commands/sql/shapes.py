@@ -89,11 +89,15 @@ class Shape:
     is_union: bool = False
     """Whether a schema allows several types for the field.
 
-    If a field has a few values of another type than the rest, a query normally sees NULL for those values. This does
-    not happen in a union, where rare types are valid too.
+    Suppose that nearly all values of a field are numbers, and a few are strings. Normally the column gets a numeric
+    type, and a query sees NULL for the strings. If the field is a union, the strings are valid too, and are kept.
     """
     has_json_form: bool = False
-    """Whether the field is a union or a recursive record, which a query may treat as plain JSON."""
+    """Whether the field can be loaded as plain JSON instead of as typed columns. This applies to unions and recursive
+    records.
+
+    If a query fails with a type error, it is tried again with such fields as JSON.
+    """
     is_open: bool = False
     """Whether a schema allows any object here, so that there is no fixed set of fields."""
     is_cut: bool = False
@@ -251,8 +255,8 @@ def _is_untyped_map(type_: FieldType) -> bool:
 def _is_unnamed_recursion(field_: Resolution, usage: Usage, depth: int) -> bool:
     """Whether the field is a recursive record, and the query names none of the fields inside it.
 
-    The nested fields of such a record are not expanded into typed columns. Deeper than _RECURSION_DEPTH, the result is
-    True for every recursive record.
+    The nested fields of such a record are not expanded into typed columns. If `depth` exceeds _RECURSION_DEPTH, the
+    record counts as unnamed even if the query does name its fields.
     """
     is_named = usage.spells_out(field_.path) and usage.steps_into(field_.path[-1]) and depth <= _RECURSION_DEPTH
     return field_.type.kind is Kind.RECORD and not is_named and _is_recursive(field_.type)

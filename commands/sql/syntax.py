@@ -184,8 +184,8 @@ def _find_comparisons(condition: Node | None) -> Iterator[tuple[Node, list[Node]
 
     `lows` are lower bounds of the expression, and `highs` are upper bounds. For example, `x > 3` gives (x, [3], []).
 
-    The bounds within one list are alternatives. `x in (1, 5)` gives (x, [1, 5], [1, 5]), which means that x is at least
-    1 or at least 5, and at most 1 or at most 5.
+    An IN list gives several bounds: `x in (1, 5)` gives (x, [1, 5], [1, 5]). Only the smallest of `lows` and the
+    largest of `highs` are certain to hold. Here, x is between 1 and 5.
     """
     if condition is None:
         return

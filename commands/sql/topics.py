@@ -38,15 +38,19 @@ class TopicTable(Table):
         self._resolutions: dict[tuple[SchemaId, str | None], tuple[Resolution, bool]] = {}
         """A cache by (schema id, Protobuf message name).
 
-        Each value is a pair. The first item is the conversion to the newest schema version. The second says whether
-        values must be inspected, because the schema leaves some of their types open.
+        Each entry is a pair. The first item is the conversion to the newest schema version. The second item is True if
+        the schema does not declare all types, as with an untyped map. The missing types must then be inferred from the
+        records.
         """
         self._disagreements: set[str] = set()
         self._undecoded: Counter[tuple[str, str]] = Counter()
         self._versions_error: ClientError | None = None
         self._has_decoded_keys = False
         self._source = ""
-        """The SQL that follows FROM to read the topic's loaded rows. Empty until the table's view has been created."""
+        """The SQL expression for the topic's loaded rows, for use in a FROM clause.
+
+        Empty until the table's view has been created.
+        """
         self._partitions: set[int] = set()
         self.count = 0
 

@@ -1,7 +1,8 @@
 """Decides how the values of an Avro union are presented to a query: as columns, a struct, a scalar or JSON. Does no
 I/O.
 
-- If the union is the Kafka record's whole value, the fields of the union's record branches become the table's columns.
+- If the union is the top-level type of the topic's values, the table has a column for each field of its record
+  branches.
 - If the query selects a part of a union field `u`, as in `u.total` or `u.Sold.total`, then `u` is a struct. The struct
   has the fields of all record branches (`total`), and the branches that the query names (`Sold`).
 - If the query uses `u` as a whole, as in `u` or `u->>'total'`, then `u` is a scalar if all its branches are scalars.
@@ -33,7 +34,8 @@ class UnionLayout:
         self.hidden_fields = {name for each in self.branch_names for name in self._fields.get(each.lower(), ())} - steps
         """The record fields that are left out of the union's struct because of a name clash.
 
-        SQL ignores letter case, so a field `sold` would clash with a branch `Sold` that the query selects.
+        For example, a union has a branch `Sold`, and one of its records has a field `sold`. SQL ignores letter case, so
+        the struct cannot have both names. If the query selects only the branch, the field is left out.
         """
 
     def keeps_label(self, value: object) -> bool:
@@ -47,9 +49,11 @@ class UnionLayout:
     def find_names(self, branches: History) -> list[str]:
         """Returns the branch names that the query uses for this union, such as `Sold` for `u.Sold.total`.
 
-        The names are spelled as in the query. Letter case is normally ignored, so `u.sold` selects the branch `Sold`
-        too. But if one of the union's records has a field `sold`, then `u.sold` selects that field, and only `u.Sold`
-        selects the branch.
+        The names are spelled as in the query. Letter case is normally ignored, so `u.sold` also means the branch
+        `Sold`.
+
+        Case does matter if the union has both a branch `Sold` and a record field `sold`. The query must then spell the
+        branch's name exactly, because `u.sold` means the field.
         """
         names = {}
         for step in sorted(self._steps):

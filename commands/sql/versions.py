@@ -33,10 +33,12 @@ class SchemaVersions:
         self._get_numbers = cache(self._fetch_numbers)
         self._get_schema = cache(self._fetch_schema)
         self._histories: dict[tuple[str, str | None], dict[int, History]] = {}
-        """The cached type histories, by subject and Protobuf message, and then by version number."""
+        """The cached results of `find_history`: (subject, Protobuf message name or None) -> version number -> result.
+        """
 
     def find_history(self, schema_id: SchemaId, message: str | None) -> History:
-        """Returns a linked list of the types that a schema and its newer versions define, oldest first.
+        """Returns the data type of a schema, followed by the data type in each newer version of that schema. The result
+        is a linked list, oldest version first.
 
         A version is skipped if it is incompatible with the previous version in the list. For example, the list goes
         from version 1 straight to version 3 if only version 2 is incompatible with version 1.

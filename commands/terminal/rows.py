@@ -113,9 +113,10 @@ def show_details(
 ) -> None:
     """Prints objects that contain lists of rows, such as a topic with its partitions.
 
-    JSON has one line per object, including its lists. A terminal first shows the `facts` columns, with one name and
-    value per line. Then it shows a table for each non-empty list. `lists` has the columns for each of these tables, by
-    the list's key in the object.
+    JSON output has one line per object, including the object's lists.
+
+    Table output starts each object with one "name  value" line for each column in `facts`. A table for each non-empty
+    list follows. `lists` maps the key of a list, such as "partitions", to the columns of its table.
     """
     if form is not OutputMode.TABLE:
         _print_lines(things, form)

@@ -232,8 +232,8 @@ class DirectoryCheck:
     def _report_short(self, kind: FindingKind, name: TopicPartition, offset: int, told: str, remedy: str = "") -> None:
         """Reports the log of partition `name` if the log ends before `offset`, which comes from a checkpoint file.
 
-        `told` is the part of the message that introduces `offset`, such as "by CHECKPOINT it was synced up to". The
-        whole message is then "it ends at offset 5, and by CHECKPOINT it was synced up to 9".
+        `told` says what the checkpoint file claims about the log. It goes into the finding's message, which has the
+        form "it ends at offset {log end offset}, and {told} {offset}".
 
         Each log is reported at most once.
         """
@@ -344,8 +344,8 @@ def _check_identities(
 ) -> dict[str, MetaProperties]:
     """Checks the meta.properties of each log directory, and returns the valid files' contents by directory path.
 
-    The keys of `voters` are the paths of the directories to check. Each value has the voters according to the metadata
-    log in that directory, as a map from node id to directory id.
+    `voters` has an entry for each directory to check, keyed by path. The entry maps each voter's node id to its
+    directory id, as recorded by the metadata log in the checked directory.
     """
     found: dict[str, MetaProperties] = {}
     for path, known in voters.items():

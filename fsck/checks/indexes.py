@@ -122,9 +122,9 @@ class TimeIndexCheck:
         self.is_torn = False
         """Whether the start of the time index was probably never written to disk.
 
-        The flag is set if the first index entry has a lower timestamp than the `max_timestamp` of the segment's first
-        batch. That never happens in a correct index. But unwritten bytes read as zeros, and so look like an entry with
-        the timestamp 0.
+        Unwritten bytes read as zeros, and so look like an index entry with the timestamp 0. In a correct index, the
+        first entry's timestamp is at least the `max_timestamp` of the segment's first batch. This flag is set if the
+        entry's timestamp is lower.
         """
         self._slot = 0
         self._newest = NO_TIMESTAMP

@@ -156,8 +156,8 @@ class LogState(NamedTuple):
     recovery_point: int = 0
     log_start_offset: int = 0
     completes_all_indexes: bool = False
-    """Whether the node's next start will append missing index entries in all segments of this log. A start does so for
-    the metadata log.
+    """Whether the node, at its next start, will add missing entries to the indexes of every segment of this log. This
+    is True for the metadata log.
     """
 
 
@@ -226,7 +226,7 @@ class LogCheck:
         self._start_offset = max(first_offset, state.log_start_offset)
         self._next_offset = first_offset
         self._is_cut = self._is_end_reported = False
-        """Whether the check has reached or passed a position at which the node's next start will truncate the log."""
+        """`_is_cut` is True once the check has found a place where the node's next start will truncate the log."""
         self._has_snapshots = bool(snapshot_offsets(names))
         self._producers = ProducerFiles(files, directory, findings, first_offset, self._usable_snapshots(names))
         self._epochs = LeaderEpochCheck(

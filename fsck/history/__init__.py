@@ -9,13 +9,13 @@ The operator stops all nodes and runs the command on each. Start reading at plan
     steps.py        changes the files
 
 On the voter whose history is kept, the command writes a metadata snapshot with far higher epochs and offsets. On every
-other node, it moves the metadata log aside, and lets the node vote only for a candidate that has this snapshot. No
-other candidate can win, so the nodes can be started in any order.
+other node, the command moves the metadata log aside. These nodes then refuse to vote for any candidate without the new
+snapshot. Such a candidate cannot win an election, so the nodes can be started in any order.
 
 At its next start, each broker moves aside its partition logs of the discarded history
 (`broker/node/discarded_logs.py`). A node on which the command was not run rejects the snapshot
 (`protocol/extensions/histories.py`).
 
-The operator may also keep the history of a node that is not a voter, and so cannot lead the quorum. The command then
-writes the snapshot to a file. The operator takes the file to a voter.
+The operator may also keep the history of a non-voter. A non-voter cannot lead the quorum, so the command writes the
+snapshot to a file. The operator takes the file to a voter.
 """

@@ -38,7 +38,8 @@ def encode_export(export: HistoryExport) -> bytes:
 
 
 def read_export(files: ReadableFiles, path: str) -> HistoryExport:
-    """Reads the metadata file that `keep-history` has exported on the node whose history is kept.
+    """Reads an export file of `barnabas keep-history`. The file holds the metadata of the node that the operator has
+    chosen.
 
     Raises DecodeError if the file is damaged, and OSError if it cannot be read.
     """

@@ -4,9 +4,10 @@ metadata logs.
 For each partition, the log of one replica is kept. That replica is called the partition's *source*. The source may lack
 records that the discarded history had, so committed offsets and transactions may refer to records that are gone.
 
-Barnabas already handles this problem after a power failure, so the new metadata imitates one: each partition has no
-leader, and waits for its source. When the controller elects the source, it notes a possible loss of records. The
-coordinators then adjust committed offsets and transactions to the records that really exist.
+A power failure can cause the same problem, and Barnabas already handles that case. So the new metadata looks as it
+would after a power failure: each partition has no leader, and waits for its source. When the controller elects the
+source, it notes a possible loss of records. The coordinators then adjust committed offsets and transactions to the
+records that really exist.
 """
 
 from __future__ import annotations
@@ -41,12 +42,12 @@ def list_complete_replicas(partition: PartitionRegistration) -> list[int]:
 def choose_source(partition: PartitionRegistration, side: Collection[int], absent: Collection[int] = ()) -> int:
     """Returns the broker whose replica of a partition is kept when `keep-history` resolves a split cluster.
 
-    The replicas are ranked by these rules, in this order:
+    The choice follows these preferences, the most important first:
 
-    1. The brokers in `absent` come last, because they have no folder for the partition.
-    2. The brokers in `side`, which the user chose to keep, come first. That holds even if their replicas lag, because
+    1. A broker that is not in `absent`. The brokers in `absent` have no folder for the partition.
+    2. A broker in `side`, the brokers that the user chose to keep. Even a lagging replica is preferred there, because
        other brokers may have records that the user wants to discard.
-    3. The leader comes before the ISR, then the ELR, and then the remaining replicas.
+    3. The leader, then the ISR, then the ELR, and then the remaining replicas.
     """
     ranked = [*list_complete_replicas(partition), *without(partition.replicas, partition.adding_replicas)]
     return min(ranked, key=lambda each: (each in absent, each not in side))

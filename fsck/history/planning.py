@@ -165,11 +165,11 @@ def is_complete(metadata: SalvagedMetadata, lost_end: OffsetAndEpoch | None) -> 
 def plan_choice(facts: NodeFacts, side: Sequence[int], imported: HistoryExport | None = None) -> KeepPlan | DiscardPlan:
     """Decides whether `keep-history` keeps or discards this node's metadata log. Raises HistoryError.
 
-    `side` lists the nodes whose partition data the user chose to keep. The cluster's metadata is taken from the first
-    of these nodes, and all other nodes discard their metadata logs.
+    `side` lists the nodes whose partition data the user chose to keep. The node `side[0]` keeps its metadata log, and
+    all other nodes discard theirs.
 
-    If that first node is not a voter, it exports its metadata to a file. The user takes the file to one voter. On that
-    voter, `imported` is the file's content.
+    If `side[0]` is not a voter, its metadata must be moved to a voter. The user exports the metadata to a file, and
+    runs `keep-history` on a voter with that file. In that run, `imported` is the file's content.
     """
     if imported is not None:
         choice = _build_choice(facts)

@@ -85,11 +85,10 @@ class LogPlan(NamedTuple):
     end_offset: int
     """The log end offset before the damage. The repair must restore it, so that no offset is assigned twice."""
     overlapped: Sequence[LostRange]
-    """The offsets that are lost because two segments overlap, and the repair keeps only one of the two.
+    """The offsets of the batches that are lost when the repair drops one of two overlapping segments.
 
-    The dropped segment has batches at these offsets, and the kept segment has none. The repair does not copy these
-    batches to the kept segment. Compaction may have removed them on purpose, so copying them could bring back deleted
-    keys.
+    Only batches that the kept segment lacks are listed. The repair does not copy these batches into the kept segment.
+    Compaction may have removed them on purpose, so copying them could bring back deleted keys.
     """
 
     @property
@@ -255,9 +254,9 @@ class _Salvage:
     def _known_end(self, following: int | None) -> int | None:
         """Returns the offset at which the current segment file should end, or None if that is unknown.
 
-        Normally this is `following`, the first offset of the next file. The last file has no next file, and should end
-        at the `end_offset` that was passed to `plan_salvage`. If the batches read so far already reach `end_offset`,
-        the last file's end is unknown.
+        Normally this is `following`, the first offset of the next file. For the last file, it is the `end_offset` that
+        was passed to `plan_salvage`. But the log may extend beyond `end_offset`. So once the scan has reached
+        `end_offset`, the end of the last file is unknown.
         """
         if following is None and self._end_offset is not None and self._end_offset > self._next_offset:
             return self._end_offset
@@ -382,9 +381,8 @@ def _restore_batch(
     Returns a pair:
 
     - The corrected batch, or None if no batch can be recovered.
-    - Whether dropping the byte range might lose records. This is True, with one exception: the range holds an intact
-      batch that begins before `first_offset`, and the batch is not recovered. Such a batch only repeats earlier
-      offsets.
+    - False if the byte range is safe to drop, and otherwise True. The range is safe to drop if it only repeats earlier
+      offsets: it holds an intact batch that begins before `first_offset`. A recovered batch is never safe to drop.
     """
     batch = _read_intact_batch(file, broken)
     if batch is None:
@@ -461,8 +459,8 @@ def _begins_at(files: ReadableFiles, directory: str, name: str) -> int | None:
     """Returns the offset at which a segment file begins, or None if it has no valid batch.
 
     Normally this is the first batch's base offset. But that field may be damaged, so the next two batches are read too.
-    If the three base offsets are out of order, their median is returned as an estimate. For example, the base offsets
-    9000, 110 and 120 give 120.
+    If the three base offsets are out of order, one of them is wrong. The result is then their median, which is only an
+    estimate. For example, the base offsets 9000, 110 and 120 give 120, and not the damaged 9000.
     """
     path = f"{directory}/{name}"
     offsets = [each.base_offset for each in islice(_valid_batches(files.open(path), files.file_size(path)), 3)]

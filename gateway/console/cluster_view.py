@@ -1,4 +1,4 @@
-"""A snapshot of the cluster as one user may see it. Pure."""
+"""A snapshot of the cluster, limited to what one user is allowed to see. This module does no I/O."""
 
 from __future__ import annotations
 

@@ -46,11 +46,10 @@ class ClientPool:
     def lend_without_limit(self, *, is_for_writing: bool = False) -> Iterator[Client]:
         """Lends a client at once, even if CLIENTS_MAX are in use. The caller must limit its own concurrency.
 
-        Set `is_for_writing` if the caller will produce records. The flag matters when an idle client in the pool has
-        exceeded a quota and is throttled:
+        Set `is_for_writing` if the caller will produce records. The pool then prefers a client that the brokers are
+        throttling, because switching to a fresh client would evade the quota.
 
-        - A caller that produces gets the throttled client. With a fresh client, the caller would evade the quota.
-        - Any other caller gets an unthrottled client, and so is not delayed by the quota.
+        Without the flag, the caller always gets an unthrottled client, and is not delayed by the quota.
         """
         since, client = self._take(is_for_writing)
         is_usable = False

@@ -1,14 +1,15 @@
 """Rejects cross-site requests, and limits request sizes. Pure except for the middleware classes.
 
-The pages act with the user's permissions, and a browser sends requests for any page that is open in it. So other sites
-are kept out:
+The web console acts with the user's permissions. Any other site that is open in the user's browser could send requests
+to the console. Three headers are checked to prevent that:
 
     Host               must be an IP address, localhost or a configured name. Any other name that resolves to
                        this server (DNS rebinding) is rejected.
-    Sec-Fetch-Site     other sites may link to pages, but not load them
-    Origin             changes must come from this server's pages; `forms.py` also checks their token
+    Sec-Fetch-Site     another site may link to a console page, but may not fetch or embed the page
+    Origin             a request that changes something must come from a console page; `forms.py` also checks
+                       the form's token
 
-Every response tells the browser not to load resources or run scripts from other sites, and not to show these pages in a
+Every response tells the browser not to load resources or run scripts from other sites, and not to show the console in a
 frame.
 """
 

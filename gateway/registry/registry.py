@@ -1,7 +1,8 @@
 """A running schema registry.
 
-A call's route decides where the call runs: on the event loop, on a worker thread, on the writer thread, or on the
-leader registry, to which it is forwarded.
+Each API endpoint has an `ExecutionMode`, which decides where its requests are handled. Fast lookups run on the event
+loop, and schemas are parsed on worker threads. Changes run on the writer thread of the leader registry. The other
+registries forward changes to the leader.
 """
 
 from __future__ import annotations
@@ -155,9 +156,10 @@ class Registry:
                 await asyncio.sleep(PAUSE_S)
 
     async def answer(self, row: Route, request: Request, user: str) -> Any:
-        """Executes a call in the execution mode of the route `row`, and returns the response.
+        """Handles an API request, and returns the response. Raises ApiError or ClientError.
 
-        Raises ApiError or ClientError.
+        `row` is the request's entry in the table of routes. `row.mode` decides where the handler runs, such as on the
+        event loop or on a thread.
         """
         if row.mode is not ExecutionMode.LASTING:
             with self._count_waiting():
@@ -183,13 +185,12 @@ class Registry:
         return await self._change(row, request, body, user) if known is None else known
 
     def _prepare(self, row: Route, call: Call) -> Any:
-        """Answers a write request without writing, if the request would change nothing. Otherwise returns None.
+        """Returns the response to a write request that would change nothing, or None if a write is needed.
 
-        For example, a request may register a schema that already exists.
+        For example, registering an existing schema changes nothing.
 
-        If a write is needed and this registry is the leader, the method first does a dry run of the request. The dry
-        run parses and compares the schemas, and caches the results. The single writer thread then need not do that slow
-        work.
+        Before returning None, the leader registry does a dry run of the request. The dry run parses and compares the
+        schemas, and caches the results. This keeps the slow work off the single writer thread.
         """
         assert row.shortcut is not None
         known = row.shortcut(call)
@@ -271,9 +272,10 @@ class Registry:
         return NO_CONTENT if answer is None else answer
 
     def _repair_soon(self) -> None:
-        """If this registry is the leader, starts a background write that overwrites the invalid records in `_schemas`.
+        """Starts a background repair of `_schemas`, if this registry is the leader.
 
-        If this write fails, the records are overwritten as part of the next write.
+        The repair overwrites the records that this registry has rejected as invalid. If the repair fails, the writer
+        thread tries again before it makes the next change.
         """
         with self._store.read_lock:
             has_repairs = bool(self._store.state.repairs())

@@ -40,10 +40,12 @@ JOB_S: Final = 60.0
 The consumer may be busy with a rebalance, which can wait 45 s for a dead member.
 """
 JOINING_S: Final = 5.0
-"""The extra time that a request for records may take, beyond its own timeout, while the consumer joins its group.
+"""How long a REST request waits for a consumer to join or leave its group.
 
-By default, Kafka delays the first rebalance of a new group by 3 s. A request that deletes the consumer also waits at
-most this long for the consumer to close.
+A request for records may exceed its own timeout by this much while the consumer joins. By default, Kafka delays the
+first rebalance of a new group by 3 s.
+
+A request that deletes the consumer waits up to `JOINING_S` for the consumer to close.
 """
 CLOSE_S: Final = 3.0
 TICK_S: Final = 0.05

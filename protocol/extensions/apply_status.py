@@ -1,6 +1,7 @@
-"""Whether a broker has applied its cluster file, which is the input of `barnabas apply`.
+"""The status in which a broker reports whether it has applied its cluster file.
 
-A broker returns this status if a DescribeConfigs request names only `APPLY_STATUS_KEY`.
+A cluster file is the input of `barnabas apply`. To get the status, send a DescribeConfigs request that names only
+`APPLY_STATUS_KEY`.
 """
 
 from __future__ import annotations
@@ -14,9 +15,9 @@ APPLY_STATUS_KEY: Final = "barnabas.apply.status"
 
 
 class ApplyState(StrEnum):
-    """How far a broker has applied its cluster file (the input of `barnabas apply`).
+    """The state of a broker's attempt to apply its cluster file (the input of `barnabas apply`).
 
-    The values are in order of increasing severity.
+    The states are ordered from best to worst.
     """
 
     APPLIED = "applied"

@@ -1,6 +1,6 @@
-"""The DescribeConfigs keys that describe one broker's own backup activity, such as the bytes that it has uploaded.
+"""The DescribeConfigs keys for a broker's own backup activity, such as the bytes that it has uploaded.
 
-All other backup status keys are about the one broker that coordinates the backup.
+Every broker reports these keys about itself. All other backup status keys are about the backup coordinator.
 """
 
 from typing import Final

@@ -8,8 +8,8 @@ from __future__ import annotations
 from typing import Final
 
 DEAD_LETTER_RULES_KEY: Final = "barnabas.dead.letter.rules"
-"""The DescribeConfigs key that returns the broker's settings for dead letter topics.
+"""The DescribeConfigs key that returns two of the broker's settings: the name prefix of dead letter topics, and whether
+these topics are created automatically.
 
-There are two: the prefix of the topics' names, and whether the topics are created automatically. The key must be the
-only one in the request, and needs no ACL.
+The key must be the only one in the request, and needs no ACL.
 """

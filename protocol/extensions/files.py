@@ -36,8 +36,8 @@ REPLACED_SEGMENT_SUFFIX: Final = "replaced.deleted"
 COMMITTED_METADATA_END: Final = ".barnabas-committed"
 """The file in the metadata log's folder that stores a lower bound of the committed offset.
 
-The name begins with a dot so that rsync, which goes by name order, copies this file before the segments. Even a copy
-from a running node then has all records below the offset in the copied file.
+The name begins with a dot for the sake of rsync, which copies files in name order. So rsync copies this file first, and
+the segments later. Even if the node is running, the copied segments then have all records below the stored offset.
 """
 REMOVED_TOMBSTONES: Final = "barnabas-removed-tombstones"
 LEFTOVER_PREFIX: Final = "leftover-"

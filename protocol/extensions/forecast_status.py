@@ -1,6 +1,6 @@
 """A broker's forecast of when its certificates expire and its disks fill up.
 
-A broker returns this status only if a DescribeConfigs request names its key.
+A client gets the forecast through DescribeConfigs, and must ask for the config name `FORECAST_STATUS_KEY` explicitly.
 """
 
 from __future__ import annotations

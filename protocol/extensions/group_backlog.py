@@ -76,10 +76,12 @@ class WatchedTopic(msgspec.Struct, frozen=True, omit_defaults=True):
     details.
     """
     has_own_members: bool = False
-    """Whether some of the group's members subscribe to the topic, but others do not.
+    """Whether only some of the group's members subscribe to this topic.
 
-    For example, two services may share one group id but read different topics. Subscriptions also differ briefly during
-    a rolling deployment. So this field is updated only after a change in the subscriptions has lasted a long time.
+    For example, two services share one group id but read different topics. Each topic then has its own members.
+
+    A rolling deployment can briefly look the same. So this field changes only after the new state has lasted for
+    several times the cluster-wide lag limit.
     """
 
 

@@ -34,16 +34,16 @@ class LagQuery(msgspec.Struct, frozen=True):
     group: str | None = None
     """The group to report, with details for each partition. None requests only a summary of each group."""
     reads_all_kinds: bool = False
-    """Whether the client accepts `BacklogKind` values that it does not know. If not, the broker sends only the values
-    that release 0.5 knows (see `later_kinds.py`).
+    """Whether the client tolerates unknown `BacklogKind` values. If False, the broker sends only the values that
+    existed in release 0.5 (see `later_kinds.py`).
     """
 
 
 class Age(msgspec.Struct, frozen=True, gc=False):
     seconds: float
     is_lower_bound: bool = False
-    """Whether the true age may be greater, for example because the measured period began before the group coordinator
-    first sampled the lag.
+    """Whether the true age may be greater than `seconds`. For example, a record may already have been waiting when the
+    group coordinator took its first lag sample.
     """
 
 
@@ -72,9 +72,9 @@ class GroupLag(msgspec.Struct, kw_only=True, omit_defaults=True):
     unmeasured: str | None = None
     """A partition of the group whose lag could not be sampled several times in a row. None if there is none."""
     has_verdict: bool = False
-    """Whether the group coordinator checks if the group's unread records have waited too long.
+    """Whether the group coordinator itself monitors this group for records that stay unread for too long.
 
-    If True, the coordinator reports such a group in a separate list (`group_backlog.py`). If False, the client must
+    If True, the coordinator reports any such records in a separate list (`group_backlog.py`). If False, the client must
     judge the group by the lag values.
     """
     partitions: dict[str, TimeLag] = {}

@@ -13,10 +13,10 @@ from __future__ import annotations
 from typing import Final
 
 HISTORY_OFFSETS: Final = 1 << 40
-"""The size of one range of metadata log offsets.
+"""Metadata log offsets are divided into ranges of this size, and each range stands for one history.
 
-Each run of `barnabas keep-history`, which chooses between diverged metadata logs, moves the chosen log to a new range.
-A restore from backup also skips offsets (`METADATA_OFFSET_GAP`), but one range has room for a thousand restores.
+`barnabas keep-history` chooses between diverged metadata logs, and moves the chosen log to a new range. A restore from
+backup also makes the offsets jump, but only by `METADATA_OFFSET_GAP`. A thousand such jumps fit in one range.
 """
 _RANGES_PER_CHOICE: Final = 16
 
@@ -32,10 +32,10 @@ def count_choices(offset: int) -> int:
 def compute_next_start(end_offset: int, node_rank: int) -> int:
     """Returns the offset to which `barnabas keep-history` moves the end of a metadata log.
 
-    Metadata offsets are divided into ranges of `HISTORY_OFFSETS`, and the log jumps to a later range. The node's
-    number, `node_rank`, helps to select that range. So if the operator runs the command on two nodes, their logs jump
-    to different ranges and can be told apart. The exception is two ranks that differ by a multiple of
-    `_RANGES_PER_CHOICE`.
+    Metadata offsets are divided into ranges of `HISTORY_OFFSETS`, and the log jumps to a later range. The new range
+    depends on `node_rank`, the node's position in a list of all nodes. So if the operator runs the command on two
+    nodes, their logs jump to different ranges and can be told apart. However, the ranges can be the same if the two
+    ranks differ by a multiple of `_RANGES_PER_CHOICE`.
     """
     number = (count_choices(end_offset) + 1) * _RANGES_PER_CHOICE + node_rank % _RANGES_PER_CHOICE
     return number * HISTORY_OFFSETS + end_offset % HISTORY_OFFSETS

@@ -66,13 +66,13 @@ class LogReport(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 class LogReports(msgspec.Struct, frozen=True, array_like=True):
     time_ms: int
-    """The broker's wall-clock time when it made this report.
+    """The time of this report, as a Unix timestamp.
 
-    The broker's clock may have been set back. So the broker reports the latest of these three times:
+    This is normally the broker's wall-clock time. But the clock may have been set back, so the value is never earlier
+    than either of these times:
 
-    - its wall-clock time;
-    - the timestamp of the newest record in its replicas of the coordinators' topics, such as `__consumer_offsets`;
-    - 1 ms after the last data loss that it knows of.
+    - the timestamp of the newest record in the broker's replicas of coordinator topics, such as `__consumer_offsets`;
+    - 1 ms after the latest data loss that the broker knows of.
     """
     logs: list[LogReport]
 
@@ -86,10 +86,11 @@ class Candidate(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     broker_id: int
     intact_epoch: int
-    """The latest broker epoch in which this replica was known to have all acknowledged records.
+    """The broker epoch in which this replica is known to have all acknowledged records, or UNKNOWN.
 
-    The controller treats the replica as intact only if this is the broker's current epoch. The value becomes UNKNOWN if
-    the broker restarts and cannot prove that it has kept the records.
+    A broker gets a new epoch when it restarts. If the broker proves that it has kept the records, this field is set to
+    the new epoch. Otherwise the field becomes UNKNOWN. The controller treats the replica as intact only while this
+    field equals the broker's current epoch.
     """
 
 
@@ -107,8 +108,10 @@ class PendingElection(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The ISR at the moment when the partition lost its leader. The former leader comes first."""
     candidates: tuple[Candidate, ...] = ()
     is_chosen: bool = False
-    """Whether the operator has chosen the replica to elect, with `barnabas keep-history`. The other replicas are then
-    empty."""
+    """Whether `barnabas keep-history` has chosen the replica to elect.
+
+    That command keeps the log of the chosen replica only, so the other replicas start with empty logs.
+    """
 
 
 class Loss(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -128,4 +131,7 @@ class RecoveryStatus(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
     committed offsets were moved back. Empty if nothing was corrected.
     """
     end_offsets: dict[str, int] = {}
-    """The log end offsets of the broker's replicas, for some of the partitions that have no leader."""
+    """The log end offset of the broker's replica of each leaderless partition, by partition name.
+
+    At most `log_reporter.STATUS_PARTITIONS_MAX` partitions are listed.
+    """

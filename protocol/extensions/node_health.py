@@ -90,7 +90,10 @@ class HealthReport(msgspec.Struct, frozen=True, omit_defaults=True):
     disks: tuple[DiskHealth, ...] = ()
     listeners: tuple[ListenerHealth, ...] = ()
     responsive_ms: int = 0
-    """The time since the node's event loop last stalled, or fell behind in accepting connections."""
+    """How long the node has been responsive without interruption.
+
+    The time restarts at 0 when the event loop stalls, or when the node falls behind in accepting connections.
+    """
 
 
 class Impairment(msgspec.Struct, frozen=True):

@@ -44,7 +44,7 @@ T = TypeVar("T")
 
 
 class Selection(Enum):
-    """How a DescribeConfigs request must ask for a status, so that the broker returns it.
+    """Which DescribeConfigs requests get a status in their response.
 
     - LISTED: the request names the status's key, or names no keys at all.
     - NAMED: the request names the status's key.
@@ -70,7 +70,9 @@ class Access(Enum):
 
 
 class Overflow(Enum):
-    """What a broker does with a status entry in DescribeConfigs that is too long for one string of Kafka's protocol."""
+    """What a broker does if a status is too long to send. DescribeConfigs returns each status as one string, and
+    Kafka's protocol limits the length of strings.
+    """
 
     CUT_TEXT = "is cut"
     DROP_LAST_ROWS = "loses its last rows"
@@ -79,17 +81,15 @@ class Overflow(Enum):
 
 @dataclass(frozen=True)
 class Details(Generic[T]):
-    """The part of a broker's status entry in DescribeConfigs that only callers with an additional permission may
-    see.
-    """
+    """The restricted part of a broker's status. A DescribeConfigs caller needs an additional permission to see it."""
 
     description: str
     access: Access
     remove: Callable[[T], T] | None
-    """A function that returns a broker's status without its restricted part, for callers who lack the permission to see
-    that part.
+    """A function that removes the restricted part from a status.
 
-    If this field is None, these callers get `null` instead of the status.
+    Callers without the additional permission get the function's result. If there is no such function, these callers get
+    `null` instead of the status.
     """
 
 

@@ -26,7 +26,9 @@ class RecopyLog(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     topic_id: Uuid
     partition: int
     offset: int
-    """An offset that the leader's log is known to contain, unless retention has removed it."""
+    """The offset at which the replicas were found to differ. The leader's log has this offset, unless retention has
+    removed it since.
+    """
     leader_id: int
     leader_epoch: int
     starts: bool = False
@@ -37,33 +39,34 @@ class RecopyLog(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     is_chosen: bool = False
     """Whether the operator has chosen to keep the current leader's replica, with `barnabas cluster keep-replica`.
 
-    Any broker that receives this flag records the choice. If `starts` is set too, a follower copies the leader's log as
-    usual, whereas the leader compares its own log with the segments in tiered storage.
+    Any broker that receives this flag stores the choice. With this flag, `starts` also applies to the leader: it makes
+    the leader compare its log with the segments in tiered storage.
     """
     discards: bool = False
     """Whether the operator has allowed records to be discarded, by passing `--discard` to `barnabas cluster
     keep-replica`.
 
-    Which records may be discarded depends on `is_chosen`. So brokers do not read this field directly, but use the
-    properties `lets_reassignment_delete_log` and `lets_leader_skip_saving`.
+    The flag has two meanings. Without `is_chosen`, it means `lets_reassignment_delete_log`. With `is_chosen`, it means
+    `lets_leader_skip_saving`. Brokers read these two properties instead of the flag.
     """
 
     @property
     def lets_reassignment_delete_log(self) -> bool:
         """Whether the broker may delete its log when a reassignment moves the replica to another broker.
 
-        Normally the broker keeps the log if its records are known to differ from another replica's, because the
-        operator may still want them. The permission to delete the log is valid only in this call's leader epoch.
+        Normally a broker does not delete a log that is known to differ from another replica, because the operator may
+        still want the log's records. This call can lift that protection, but only while the partition's leader epoch is
+        `leader_epoch`.
         """
         return self.discards and not self.is_chosen
 
     @property
     def lets_leader_skip_saving(self) -> bool:
-        """Whether the leader may give up some of its records if its disk has no room to save a copy of them.
+        """Whether `barnabas cluster keep-replica` may continue if the leader has no disk space to save records.
 
-        During `barnabas cluster keep-replica`, the leader may turn out to have records that are missing from tiered
-        storage. It saves a copy of these records on its disk. If the disk is too full, the repair fails, unless this
-        property is True.
+        During that command, the leader may find that some of its records are missing from tiered storage. The leader
+        then saves a copy of these records on its disk. A full disk normally makes the repair fail. If this property is
+        True, the repair continues without the copy, and the records may be lost.
         """
         return self.discards and self.is_chosen
 
@@ -85,11 +88,10 @@ class RecopyReply(msgspec.Struct, frozen=True, kw_only=True):
     """The space in `log_dir` that a new copy of the partition's log may use; None if it is unknown."""
     copied_bytes: int = 0
     stray_path: str | None = None
-    """The folder in which this broker has saved records that `barnabas cluster keep-replica` would otherwise lose. It
-    is None if the broker is still copying, or has saved nothing.
+    """The folder in which this broker has saved records during `barnabas cluster keep-replica`. None if the broker is
+    still copying, or has saved nothing.
 
-    On a follower, the folder has the replaced log. On the leader, it has the leader's records that tiered storage may
-    lack.
+    A follower saves its old log there. The leader saves the records that may be missing from tiered storage.
     """
     is_tiered: bool = False
     has_backup: bool = False

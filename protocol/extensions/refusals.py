@@ -47,10 +47,11 @@ class RefusalKey(msgspec.Struct, frozen=True, omit_defaults=True):
     member's assignors, instance id or group type, depending on `cause`.
     """
     group: str = ""
-    """The id of the group that this report is about, if any.
+    """The id of the group that this report is about, if any. Some examples, by kind:
 
-    For example, the group has rejected a member, or records of the topic `name` expired before the group read them.
-    For the kinds JOBS_DROPPED and JOBS_FAILING, this is a share group that failed to process records of that topic.
+    - MEMBER: the group that has rejected a member.
+    - EXPIRED: the group whose unread records or committed offsets have expired.
+    - JOBS_DROPPED and JOBS_FAILING: the share group that has failed to process records of the topic `name`.
     """
     resource: ResourceType = ResourceType.TOPIC
     """The type of the resource that `name` refers to.
@@ -67,10 +68,10 @@ class RefusalKey(msgspec.Struct, frozen=True, omit_defaults=True):
     error: ErrorCode = ErrorCode.NONE
     """The error code with which an invalid request was rejected."""
     is_uncertain: bool = False
-    """For the kind EXPIRED: whether the group may have read the records after all.
+    """For the kind EXPIRED: whether the report may be a false alarm.
 
-    EXPIRED reports that retention has deleted records before a group consumed them. The broker cannot always be sure,
-    because the consumers may have fetched the records before the deletion.
+    EXPIRED reports that retention has deleted records before a group consumed them. The broker cannot always be sure of
+    that, because the consumers may have fetched the records before the deletion.
     """
     cause: str = ""
     """For the kind MEMBER: why the group rejected the member, as a `MemberCause` (member_refusals.py)."""
@@ -94,7 +95,10 @@ class Refusal(msgspec.Struct, frozen=True, omit_defaults=True):
     size_bytes: int = 0
     """The size of the largest rejected batch."""
     deny_acls: tuple[DenyAcl, ...] = ()
-    """The DENY ACLs that would override a new ALLOW ACL for the resource."""
+    """For an access denial: the DENY ACLs that apply to the user and the resource.
+
+    Adding an ALLOW ACL would not override these ACLs.
+    """
     is_client_working: bool = False
     """Whether an access denial is harmless, because the client works in spite of it.
 

@@ -46,8 +46,9 @@ class ReplicaDifference(msgspec.Struct, frozen=True, kw_only=True):
     """
     found_ms: int = 0
     compared_offset: int | None = None
-    """The offset that the broker has reached in its search for another difference, or None if it is not searching.
+    """How far the broker has compared the rest of the log, or None if that comparison has not begun.
 
-    The search starts once the replicas no longer differ at `offset`, and covers the rest of the log. During the search,
-    `offset` and `sides` still describe the old difference.
+    The difference at `offset` can go away, for example when the records there become equal. The broker then compares
+    the rest of the log to look for another difference. Until that comparison ends, `offset` and `sides` still describe
+    the old difference.
     """

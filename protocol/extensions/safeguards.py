@@ -61,8 +61,8 @@ class Blockage(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     is_only_replica: bool = False
     trim_offset: int | None = None
-    """The log start offset that would leave no holes (ranges of lost offsets) in the log. Deleting the records below
-    this offset removes the holes.
+    """The offset just after the log's last hole (range of lost offsets). The operator can remove all holes by deleting
+    the records below this offset.
 
     None if deleting records is not an acceptable remedy for this topic.
     """

@@ -11,9 +11,9 @@ import msgspec
 
 MINUTES: Final = 1
 QUARTERS: Final = 15
-"""The number of samples that make up one point of the coarse time series. A point covers a quarter of an hour.
+"""The resolution of the coarse time series: 15 samples per point, which is a quarter of an hour.
 
-In the fine time series, a point has only one sample (`MINUTES`).
+`MINUTES` is the resolution of the fine time series: one sample per point.
 """
 POINTS_KEPT: Final = {MINUTES: 24 * 60, QUARTERS: 7 * 24 * 4}
 TOPICS_MAX: Final = 400
@@ -63,13 +63,13 @@ class TopicValues(NamedTuple):
 
 
 class GroupValues(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The consumer groups' lag during one time series point, which covers an interval of time.
+    """The lag of consumer groups during the interval that one time series point covers.
 
     `lags` has each group's highest lag in the interval. `waited_s` is the longest time for which any group has left a
     record unread.
 
-    A client adds up the lags that all brokers report, and two brokers may report the same group. So the lags are listed
-    by group and not as a sum, which lets the client count each group once.
+    The lags are listed by group, because two brokers may report the same group. A client that adds up the lags from all
+    brokers can then count each group only once.
     """
 
     indexes: bytes
@@ -95,9 +95,8 @@ class SeriesPoint(msgspec.Struct, kw_only=True, array_like=True, gc=False):
     has_sizes: bool
     """Whether the broker measured the topic sizes at the end of this point's interval.
 
-    If this is False, the sizes may be from an earlier moment. A partition may have changed its leader since that
-    moment, and then appears in the sizes of two brokers. So a client must leave these sizes out of a sum over all
-    brokers.
+    If this is False, the sizes may be outdated, and a client must leave them out of a sum over all brokers. Otherwise a
+    partition with a new leader could be counted twice: at its old leader and at its new leader.
     """
     brokers: tuple[int, ...]
     """The ids of the brokers that were registered during the point's interval."""
@@ -111,7 +110,7 @@ class SeriesPoint(msgspec.Struct, kw_only=True, array_like=True, gc=False):
     `lacks_topics` says the same for topics.
     """
     fenced_brokers: tuple[int, ...] = ()
-    """The ids of the brokers that were fenced in at least one of this time series point's samples.
+    """The ids of the brokers that were seen to be fenced at least once during the point's interval.
 
     Barnabas 0.7.0 does not report these ids.
     """
@@ -126,12 +125,14 @@ class SeriesReply(msgspec.Struct, kw_only=True):
     """
     next_sample_in_ms: int
     recorded_samples: int
-    """How far back the broker's time series go, at any resolution, as a number of sampling intervals."""
+    """The age of the broker's oldest time series point, counted in sampling intervals. Points of every resolution are
+    considered.
+    """
     intact_since_ms: int = 0
-    """The time since which the broker has lost none of the time series points that it recorded.
+    """The time from which the broker still has every time series point that it has recorded.
 
-    If points are missing after this time, the broker was down. If points are missing before this time, the broker was
-    either down or has lost them.
+    A gap after this time means that the broker was down. A gap before this time can also mean that the points were
+    lost.
     """
     is_loading: bool = False
     """Whether the broker is still loading the points that it recorded before its last restart. If so, the reply lacks

@@ -1,8 +1,9 @@
-"""The DescribeConfigs key under which a broker reports its settings, as one JSON object. A node that joins the cluster
-copies these settings.
+"""Names a special DescribeConfigs entry, whose value is a JSON object with the broker's settings. A node that joins the
+cluster copies these settings.
 
-The values of secrets are null. A broker returns the entry only if the request names this key. The request needs Alter
-on the cluster, because the settings include `super.users` and the keys of plug-ins, which Apache Kafka hides.
+The values of secrets are null. A broker returns the entry only if the request asks for it by name. The request needs
+the Alter permission on the cluster, because the entry reveals settings that Apache Kafka hides: `super.users` and the
+settings of plug-ins.
 """
 
 from typing import Final

@@ -1,7 +1,7 @@
 """The state of a broker's tiered storage, which Kafka's protocol has no fields for.
 
-A broker reports it as read-only entries in its own DescribeConfigs result, which any Kafka client can read. Apache
-Kafka ignores the keys.
+A client asks for this state with DescribeConfigs on the broker, using the config keys in this module. The broker
+responds with read-only entries, which any Kafka client can read. Apache Kafka ignores these config keys.
 """
 
 from __future__ import annotations
@@ -48,7 +48,10 @@ class TieredPartition(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     is_refused: bool = False
     """Whether the object store rejected the latest upload, which means that waiting will not help."""
     read_error: str = ""
-    """Why a read from the object store has failed within the last minute."""
+    """The error message of the latest failed read from the object store.
+
+    Empty if no read has failed within the last minute, or if a retry of the failed read has succeeded.
+    """
 
 
 class UnreadableRange(msgspec.Struct, frozen=True):

@@ -52,8 +52,8 @@ class Commit(msgspec.Struct, frozen=True, array_like=True):
     own_epoch: int | None
     """The producer epoch of the committed transaction, or None if the epoch does not identify the transaction.
 
-    From transaction version 2 on, each transaction has its own epoch. Older clients use one epoch for many
-    transactions, so their value is None.
+    From transaction version 2 on, each transaction has its own epoch. An older client uses one epoch for many
+    transactions, so this field is None for such a client.
     """
     starts: tuple[OpenTransaction, ...] = ()
 
@@ -82,17 +82,21 @@ class FindOutcomes(msgspec.Struct, frozen=True, array_like=True):
     shards: list[tuple[int, int]]
     """Partitions of `__transaction_state`, with their leader epochs."""
     transactions: list[tuple[OpenTransaction, int | None]]
-    """The open transactions whose outcome the coordinator is asked to decide, each paired with a leader epoch or None.
+    """The open transactions that the coordinator must decide about, as (transaction, loss epoch) pairs.
 
-    A partition may have lost records while the transaction was open. The leader epoch then says when the partition's
-    latest loss happened, and is 0 if the metadata lists no loss. None means that no loss affects the transaction.
+    The loss epoch says whether the transaction's partition may have lost records while the transaction was open:
+
+    - None: no loss affects the transaction.
+    - A leader epoch: records may have been lost, and the partition's latest loss happened in this epoch.
+    - 0: records may have been lost, but the partition's metadata lists no loss.
     """
 
 
 class Outcome(IntEnum):
     """A coordinator's decision about an open transaction.
 
-    If the partitions of `__transaction_state` give different answers, the highest value applies.
+    A partition leader asks the coordinators of all `__transaction_state` partitions about the transaction. If their
+    decisions differ, the `Outcome` with the highest number wins.
     """
 
     ABORT_AND_FENCE = 0

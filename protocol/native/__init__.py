@@ -5,8 +5,8 @@ then used, as they are on a machine without a C compiler. To read the C sources,
 
 Besides the message codec and the fast paths of produce and fetch, the extension has these parts:
 
-- Recovery, followers and the scrubber check runs of batches in C (`storage/batch_run.py`). `crc.c` computes their
-  checksums with the processor's instructions, or else with tables.
+- The validation of many consecutive batches in one call (`storage/batch_run.py`). Recovery, followers and the scrubber
+  use it. `crc.c` computes the checksums with the processor's instructions, or else with tables.
 - `marking.c` finds the live objects in short steps. That keeps a full garbage collection from stalling the event loop
   (`broker/environment/gc_marking.py`).
 - `sync_pool.c` syncs files on threads that never need the interpreter lock. Otherwise, a busy event loop would make

@@ -402,12 +402,11 @@ def _decompress_zstd_frame(frame: memoryview, size_max: int, limited: bool, max_
 def _zstd_frame(view: memoryview, start: int, blocks_left: int, room: int) -> tuple[int, int, int]:
     """Measures the zstd frame at `start` by reading its block headers, without decompressing it.
 
-    Returns (the frame's end position, its maximum decompressed size, `blocks_left` minus the frame's blocks). The size
-    is -1 for a skippable frame.
+    `blocks_left` is the number of blocks that are still allowed. Returns (the frame's end position, its maximum
+    decompressed size, the new value of `blocks_left`). The size is -1 for a skippable frame.
 
-    A frame with more than `blocks_left` blocks is rejected, normally with DecodeError. `room` only affects the type of
-    that error: if the first `blocks_left` blocks could decompress to more than `room` bytes, DecompressionLimitError is
-    raised instead.
+    A frame with too many blocks raises an error. The error is DecompressionLimitError if the blocks read so far could
+    decompress to more than `room` bytes. Otherwise it is a plain DecodeError.
     """
     end = len(view)
     if end - start < 8:

@@ -47,12 +47,15 @@ class Conflicts:
                 raise InvalidValueError(f"Clients would read another value. {describe_conflict(name)}")
 
     def check_read(self, data: bytes) -> None:
-        """Raises InvalidValueError if clients can decode `data`, but none of them would get the value that this package
-        gets.
+        """Checks that Barnabas decodes `data` to the same value as at least one client would. Raises InvalidValueError
+        otherwise.
 
         The schema's references may have several different definitions of one type name. A client picks one definition,
         and uses it wherever the name occurs. To imitate all such clients, this method decodes `data` once with each
-        definition. A definition that cannot decode `data` is ignored.
+        definition.
+
+        A definition that cannot decode `data` is ignored. If none of a name's definitions can decode `data`, the check
+        passes for that name.
         """
         own = self._read(self._own, data)
         for name, decoders in self._decoders.items():

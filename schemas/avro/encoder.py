@@ -38,9 +38,10 @@ class Form(Enum):
     PLAIN = auto()
     AVRO_JSON = auto()
     DEFAULT = auto()
-    """The JSON representation of a field's default value in an Avro schema.
+    """The JSON form in which an Avro schema gives a field's default value.
 
-    A string given for a decimal holds the decimal's bytes, and a union takes the first branch that the value fits.
+    In this form, a string for a decimal is read as raw bytes, not as a number such as "1.50". A value for a union goes
+    to the first branch that accepts the value.
     """
 
 

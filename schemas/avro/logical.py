@@ -168,9 +168,9 @@ def _decimal_text(scale: int, raw: bytes) -> str | None:
 def _padded_if_numeric(raw: bytes) -> str | None:
     """Formats a decimal's raw bytes for Avro's JSON encoding, if they would otherwise look like a number.
 
-    That encoding writes each byte as one character. The decimal 49 is the single byte 0x31, so it would be written as
-    "1", and could be mistaken for the number 1. This function puts a zero byte in front, which does not change the
-    decimal's value. Returns None if the bytes do not look like a number.
+    That encoding writes each byte as one character. For example, the value 49 is stored as the single byte 0x31. That
+    byte would be written as "1", and could be mistaken for the number 1. This function puts a zero byte in front, which
+    does not change the value. Returns None if the bytes do not look like a number.
     """
     text = raw.decode("latin-1")
     return f"\0{text}" if _NUMERIC.fullmatch(text) else None

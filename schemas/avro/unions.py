@@ -165,8 +165,8 @@ class Union:
 
         The value has no `{"branch": ...}` wrapper. More than one result means a tie.
 
-        `known` is the index of a branch that the value is already known to fit. That branch competes with the others,
-        but the value is not encoded with it. If the result includes that branch, its bytes are therefore empty.
+        `known` is the index of a branch that the value is already known to fit. That branch is ranked like the others,
+        but encoding is skipped for it. So its bytes in the result are empty.
         """
         candidates = self._candidates.get(float if isinstance(value, float) else type(value), [])
         out.spend(len(candidates) // 16)

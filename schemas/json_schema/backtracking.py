@@ -34,10 +34,10 @@ class _Part(NamedTuple):
 
 
 def longest_text(tokens: Sequence[re.Match[str]]) -> float:
-    """Returns the length of the longest text that a regular expression can match without using too much memory.
+    """Returns the maximum text length for which matching a regular expression stays within the memory limit.
 
-    The memory limit is `MAX_POINTS` backtracking points. The result is infinity if the memory does not grow with the
-    text. `tokens` is the regular expression, as tokenized by `patterns.py`.
+    The limit is `MAX_POINTS` backtracking points. The result is infinity if longer texts need no extra memory. `tokens`
+    is the regular expression, as tokenized by `patterns.py`.
     """
     captures = sum(1 for each in tokens if each.lastgroup == "open" and _CAPTURES.fullmatch(each[0]))
     groups: list[tuple[str, list[list[_Part]]]] = [("", [[]])]

@@ -167,9 +167,9 @@ class _Comparison:
         A branch is one entry of an `anyOf`, `oneOf` or `allOf`. `partners` has the pairs so far, as a map from reader
         index to writer index. Returns whether a pair was found.
 
-        The search tries the unpaired reader branches first. If none is compatible, it tries to free a paired one, by
-        finding another partner for the writer branch that has it. This is the augmenting-path step of a maximum
-        bipartite matching.
+        The search tries the unpaired reader branches first. If none is compatible, the search tries to break up an
+        existing pair and take its reader branch. That succeeds only if the pair's writer branch finds a new partner.
+        This is the augmenting-path step of a maximum bipartite matching.
         """
         # Branches mostly keep their order between versions, so start after the reader branch that was paired last.
         start = next(reversed(partners), -1) + 1

@@ -100,9 +100,10 @@ class _Comparison:
         return self._results[reader, writer]
 
     def _merged_oneofs(self, message: Declaration, oneofs: list[Block], written: Fields) -> Iterator[Incompatibility]:
-        """Yields an incompatibility for each oneof of the reader that has two fields which the writer can set together.
+        """Yields an incompatibility for each oneof in the reader's schema that could lose a value.
 
-        The reader would lose one of the two values, because a oneof holds only one.
+        A oneof holds only one of its fields at a time. So a value is lost if the writer sets two of those fields in the
+        same message.
         """
         for oneof in oneofs:
             before = [written[field.number] for field in oneof.fields if field.number in written]

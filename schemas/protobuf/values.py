@@ -93,11 +93,12 @@ class Codec:
     def decode(self, data: bytes, json_names: bool) -> Any:
         """Decodes a Protobuf value to JSON. `data` begins with the message indexes, which identify the message type.
 
-        The JSON normally does not name its message type, and `encode` assumes the first type in the .proto file by
-        default. Encoding the JSON of another type therefore usually fails on an unknown field.
+        The JSON gets an `@type` key with the name of its message type only if `encode` could mistake the type.
 
-        But the first type may happen to have all of the JSON's fields. `encode` could then silently use the wrong type.
-        In that case, this method adds an `@type` key with the name of the real type.
+        For example, a .proto file declares `Order` and then `Refund`. A user decodes a `Refund`, and later encodes the
+        JSON again. By default, `encode` assumes the first type, `Order`. If `Order` lacks one of the JSON's fields, the
+        user gets an error. But if `Order` has all these fields, `encode` could silently write an `Order`. Only this
+        second case needs `@type`.
         """
         try:
             indexes, start = _read_indexes(data)

@@ -11,11 +11,12 @@ continue a backup, they compete for the same number, and one of them fails. A po
 lists, and an object belongs to the backup only once a point lists it. A full point lists everything; the others list
 the changes since the point before (state.py). `chain.py` reads them from a store.
 
-The NUMBER in the key of a data or metadata object is the point for which the object was uploaded. An object that no
-retained point lists is either no longer needed, or belongs to a point that is still being written. Expiry tells these
-cases apart by NUMBER, without a clock. For example, if the oldest retained point is 20, expiry deletes only the
-unlisted objects with numbers up to 20.
+The NUMBER in the key of a data or metadata object is the point for which the object was uploaded. When old points
+expire, the objects that no remaining point lists can be deleted. But a new object is unlisted too, until its point has
+been written. NUMBER protects such new objects without relying on a clock. For example, if the oldest remaining point is
+20, an object with a NUMBER above 20 is never deleted.
 
 An encrypted backup has the same objects, each inside an envelope (envelope.py, encrypted_store.py). `opening.py` gives
-all other code a store of plain objects, and `secret_check.py` tells a wrong secret from damage.
+all other code a store of plain objects, and `secret_check.py` decides whether an unreadable object is damaged or the
+encryption secret is wrong.
 """

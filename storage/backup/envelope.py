@@ -3,9 +3,11 @@ it to recognize an encrypted object.
 
     "BRNBK"  kind: 1 byte  format version 2: uint16  secret's id: 8 bytes  salt: 32 bytes  CRC-32C: uint32  chunks
 
-The header begins like that of a plain object (encoding.py). A release without encryption can therefore read the format
-version, and reports that the format is too new. A reader may find a different secret id than it expects. The header's
-checksum then shows whether the id is damaged or belongs to another secret.
+The header begins like that of a plain object (encoding.py). So a release that lacks encryption can still read the
+format version, and can report that the format is too new.
+
+If the secret's id is not the expected one, the header's checksum shows whether the id is damaged or belongs to another
+secret.
 
 A chunk has 64 KiB of the plain object, and a tag of 16 bytes. The last chunk is always shorter, and may be empty. So a
 position in the plain object can be converted to a stored position without reading anything, and the last chunk is

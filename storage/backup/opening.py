@@ -29,8 +29,10 @@ class PlainStore:
     """Wraps the object store of a backup that is opened without an encryption secret.
 
     If `get` finds an encrypted object, it reports that the secret is missing. Without this check, the object would look
-    damaged. Reads of byte ranges need no check. To learn the ranges, a reader must first fetch a backup point with
-    `get`. That call already fails if the backup is encrypted.
+    damaged.
+
+    Reads of byte ranges need no check. A reader always calls `get` first, to fetch the object that lists the ranges.
+    That call already fails if the backup is encrypted.
     """
 
     def __init__(self, store: ObjectStore) -> None:

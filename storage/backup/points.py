@@ -43,7 +43,7 @@ def number_of(key: str) -> int | None:
 class Range(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Consecutive whole batches from one partition, stored in one of the backup's data objects.
 
-    The range has all batches whose last offset is in [start_offset, end_offset).
+    A batch belongs to the range if `start_offset <= the batch's last offset < end_offset`.
     """
 
     start_offset: int
@@ -134,11 +134,11 @@ class ClockStep(msgspec.Struct, frozen=True, array_like=True):
     before_ms: int
     after_ms: int
     end: int = 0
-    """The number of the first backup point after the clock jumped forward again, or 0 if it has not done so. `end_ms`
-    is the time of that point.
+    """The number of the first backup point after the clock was corrected by a forward jump, or 0 if there was no
+    correction. `end_ms` is the time of that point.
 
-    For example, the clock jumps from 15:00 back to 10:00, and later forward past 15:00. The second jump counts as a
-    correction of the first. So the points between the two jumps count as written while the clock was behind.
+    For example, the clock jumps from 15:00 back to 10:00, and later jumps forward past 15:00. The clock is then assumed
+    to have been behind between the two jumps.
     """
     end_ms: int = 0
 
@@ -164,10 +164,10 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     """The time of the full backup point on which this point builds (`base`). The value is 0 in a full point, and in
     points from older releases.
 
-    This field detects that the files of two stores were mixed. When a backup moves to another store, it keeps its point
-    numbers, generation and secret. So both stores can have a point 7, with different contents. Suppose that point 8
-    from one store is combined with the full point 7 from the other. This value then differs from the time in point 7,
-    and nothing else reveals the mistake.
+    Readers use this time to detect a mix of files from two object stores. A backup keeps its point numbers, generation
+    and secret when it moves to another store. So the old and the new store can each have a full point 7, with different
+    contents. Suppose that someone combines point 8 from the new store with point 7 from the old store. The only sign of
+    the mistake is that `base_time_ms` of point 8 differs from `time_ms` of point 7.
     """
     oldest: int = FIRST_NUMBER
     """The number of the oldest backup point that can be restored, which is always a full point.
@@ -204,9 +204,11 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     """The offset of the last metadata record that the broker had applied when it wrote this backup point.
     `metadata_epoch` and `metadata_timestamp_ms` describe the same record.
 
-    Someone may start a second cluster from a copy of the nodes' directories, and the two metadata logs then diverge.
-    Only one of the clusters may continue the backup: the one whose metadata log has this record at this offset. A
-    restore sets `metadata_timestamp_ms` to -1, which turns the check off.
+    Someone may start a second cluster from a copy of the nodes' directories. The metadata logs of the two clusters then
+    diverge, and only one cluster may continue the backup. So a cluster first checks that its own metadata log contains
+    the record that these three fields describe.
+
+    A restore sets `metadata_timestamp_ms` to -1, and the check is then skipped.
     """
     metadata_epoch: int = -1
     metadata_timestamp_ms: int = -1
@@ -232,15 +234,16 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     last_complete: int = 0
     """The number of the latest complete backup point, or 0 if there is none. It may be this point's own number.
 
-    A point is complete if the leaders of all partitions reported their current state for it.
+    A backup point is complete if it has the current state of every partition, as reported by the partition's leader.
     """
     deleted_through: int = -1
-    """The number of the newest data object that may still contain records that the cluster has deleted. All older
-    objects may contain such records too. An object's number is part of its key.
+    """Says which of the backup's data objects may still contain records that the cluster has deleted.
 
-    The broker that writes the backup uses this value to find the objects to rewrite without the deleted records. Only
-    objects that the backup still uses are considered. The value is 0 if none of them contains deleted records, and -1
-    if that is unknown.
+    Each data object has a number in its key. With the value 7, for example, objects numbered 7 or lower may contain
+    deleted records. The value is 0 if no object contains deleted records, and -1 if the affected objects are unknown.
+    Objects that the backup no longer uses do not count.
+
+    The broker that writes the backup later rewrites the affected objects, to remove the deleted records.
     """
     erased_ms: int = 0
     """The start time of the last completed erasure pass.

@@ -34,8 +34,8 @@ class BackupState(msgspec.Struct, frozen=True):
 
 
 def full_point(state: BackupState) -> Point:
-    """Returns a full backup point, which lists every partition of `state`. The point gets the state's header, with
-    `base` set to the point's own number.
+    """Returns a full backup point, which lists every partition of `state` and depends on no earlier point. The point
+    has the same number and time as `state`.
     """
     partitions = tuple(state.partitions.values())
     header = replace(state.header, base=state.header.number, base_time_ms=0)
@@ -43,7 +43,11 @@ def full_point(state: BackupState) -> Point:
 
 
 def repeated_point(state: BackupState, oldest: int) -> Point:
-    """Returns a full backup point with the same contents and time as `state`, and the next point number."""
+    """Returns a full backup point that repeats the contents and time of `state`.
+
+    The new point's number is one higher than the state's number. `oldest` is the number of the oldest point that can
+    still be restored.
+    """
     header = replace(state.header, number=state.header.number + 1, oldest=oldest, is_clean_stop=False)
     if header.is_complete:
         header = replace(header, last_complete=header.number)

@@ -4,11 +4,11 @@ Each point gets its time from the clock of the broker that writes it. Suppose th
 10:00. One of the two times is wrong. All headers from point 8 on list this backward jump as a `ClockStep`. Which time
 counts as wrong depends on what the clock does next:
 
-- If the clock runs on normally, point 8 counts as right. Point 7 was written while the clock was ahead.
-- If the clock jumps forward past 15:00, point 7 counts as right. Point 8 was written while the clock was behind.
-- If the clock jumps forward past 15:00 and later jumps five hours back again, point 8 counts as right after all. The
-  clock was ahead during two separate periods. That happens when a broker with a wrong clock occasionally becomes the
-  writer.
+- The clock runs on normally from 10:00. Then point 7 counts as wrong: the clock was ahead.
+- The clock jumps forward past 15:00. Then point 8 counts as wrong: the clock was behind.
+- The clock jumps forward past 15:00, but later jumps back by five hours again. Then point 7 counts as wrong: the clock
+  was ahead during two separate periods. This happens if brokers take turns writing points, and one broker's clock is
+  ahead.
 
 A point with a wrong time gets the time of the next correct point, so it never seems older than it really is. A restore
 to a given time therefore never includes later records, and no point expires early.
@@ -57,9 +57,12 @@ def dates_order_points(latest: PointHeader, tolerance_ms: int) -> bool:
     """Whether comparing times is enough to tell which backup points contain a change, such as a deletion.
 
     Normally, a change made at 10:00 is in every point taken after 10:00, and in no earlier point. Two events break this
-    rule. First, the clock may have jumped back by more than `tolerance_ms`. A change can then seem older than points
-    that were written before the change. Second, the backup's history may have diverged, as after a restore of an
-    earlier point. Points from the other history then lack the change, whatever their time.
+    rule:
+
+    - The clock jumps back by more than `tolerance_ms`. For example, a point is taken at 11:00, the clock jumps back,
+      and a change is made at 10:00. The point has the later time, but lacks the change.
+    - The backup's history diverges, as after a restore of an earlier point. The points from the other history lack the
+      change, whatever their time.
 
     The result is False if either event has happened since the oldest retained point.
     """
@@ -70,11 +73,11 @@ def dates_order_points(latest: PointHeader, tolerance_ms: int) -> bool:
 
 
 def _valid_steps(steps: Sequence[ClockStep]) -> list[ClockStep]:
-    """Returns a copy of `steps`, the clock's backward jumps, with `end` cleared wherever it was set by mistake.
+    """Returns a copy of `steps`, without the clock corrections that later proved to be wrong.
 
-    Suppose that the clock jumps back by five hours, and later jumps forward again. The clock now seems to be right
-    again, so the step's `end` is set to the first backup point after the forward jump. If the clock then jumps back by
-    about five hours once more, the forward jump was itself an error. This function then clears the first step's `end`.
+    Each step is a backward jump of the clock, say from 15:00 to 10:00. A later jump forward past 15:00 looks like a
+    correction, and is recorded in the step's `end` and `end_ms`. But if the clock then jumps back by about five hours
+    again, the forward jump was an error too. In the copy, such a step has `end` and `end_ms` set to 0.
     """
     valid: list[ClockStep] = []
     later = None

@@ -1,4 +1,5 @@
-"""One compaction pass: finds the latest offset of each dirty key, then rewrites the segments without older records.
+"""One compaction pass: finds each key's latest offset in the dirty (not yet compacted) part of the log, then rewrites
+the segments to drop the older records of those keys.
 
 The pass starts reading at the first dirty offset. It stops when the map of keys is full, or when the segments end. Then
 it rewrites all segments up to the offset where it stopped, merging adjacent small ones. The next pass begins at that
@@ -202,9 +203,9 @@ def group_segments(
     limits on bytes, index entries and relative offsets.
 
     A placeholder segment is never merged. A placeholder stands in for lost segment files, and has one empty batch that
-    covers their offsets (`storage/damage/lost_ends.py`). An operator may later restore the lost files, which overwrites
-    the placeholder. After a merge, the restored files would overwrite or overlap real records. `lost_ends` has the end
-    offset of each placeholder.
+    covers their offsets (`storage/damage/lost_ends.py`). An operator may later restore the lost files over the
+    placeholder. If the placeholder had been merged with its neighbors, the restored files would overwrite or overlap
+    the neighbors' records. `lost_ends` has the end offset of each placeholder.
 
     Kafka's counterpart: Cleaner.groupSegmentsBySize.
     """

@@ -87,7 +87,10 @@ class Replacement(msgspec.Struct, frozen=True, gc=False):
     size: int
     last_modified_ms: int
     removed_tombstones_end: int = 0
-    """The offset after the last batch from which an expired tombstone or transaction marker was removed; 0 if none."""
+    """How far into the log the pass has removed expired tombstones or transaction markers; 0 if it removed none.
+
+    The value is the end offset (exclusive) of the last affected batch in the replaced segments.
+    """
 
 
 class CompactionStats(msgspec.Struct, kw_only=True):
@@ -106,7 +109,7 @@ class CompactionStats(msgspec.Struct, kw_only=True):
 
 
 class CompactionResult(msgspec.Struct, frozen=True):
-    """The final result of a compaction pass. The replacement segments are reported separately, before it."""
+    """The last report of a compaction pass. The pass has already reported each new segment as a `Replacement`."""
 
     next_dirty_offset: int
     """The offset at which the next compaction pass begins. The log is now compacted below it."""

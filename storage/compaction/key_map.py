@@ -65,8 +65,8 @@ class KeyMap:
     def __init__(self, map_bytes: int, load_factor: float, offsets_max: int) -> None:
         """Allocates the map.
 
-        The table takes at most `map_bytes`. It is smaller if the log needs less: `offsets_max` is the most records that
-        the compaction pass can add.
+        `offsets_max` is the largest number of records that the compaction pass can add. The table is sized for that
+        many keys, but takes at most `map_bytes`.
         """
         self._slots_allowed = max(map_bytes // ENTRY_BYTES, 2)
         slots = min(self._slots_allowed, 2 * offsets_max + 2)
@@ -94,7 +94,11 @@ class KeyMap:
     def put_records(self, batch: RecordBatch, records: Buffer, first_offset: int) -> tuple[bool, int]:
         """Adds the keys of a batch's records to the map, skipping records below `first_offset`.
 
-        Returns whether the map filled up before all were added, and the offset after the last added record (0 if none).
+        Returns a pair:
+
+        - True if the method stopped early because the map is full.
+        - The offset after the last added record, or 0 if no record was added.
+
         Raises DecodeError if the records are malformed.
         """
         end_offset = 0

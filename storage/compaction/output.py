@@ -44,8 +44,10 @@ class CleanedSegment:
         self._prefix = f"{directory}/{file_name(base_offset, '')}"
         self.base_offset = base_offset
         self.removed_tombstones_end = 0
-        """The offset after the last batch from which an expired tombstone or transaction marker was removed; 0 if
-        none.
+        """The offset below which this compaction has removed expired tombstones or transaction markers; 0 if it has
+        removed none.
+
+        It is the exclusive end offset of the last affected batch.
         """
         self.latest_horizon_ms = 0
         """The latest delete horizon among the data batches written so far; 0 if none has one."""

@@ -9,9 +9,9 @@
 
 A batch that loses all its records is removed, except in three cases:
 
-- It has the last sequence or epoch of a known producer.
-- It is the last batch of the pass, which preserves the log's offsets.
-- It is the placeholder for lost segments (`storage/damage/lost_ends.py`).
+- The batch has the last sequence or epoch of a known producer.
+- The batch is the last one of the pass. The compacted part of the log must still end at the same offset.
+- The batch is the placeholder for lost segments (`storage/damage/lost_ends.py`).
 
 An unchanged batch is copied as is; a rewritten one equals the output of Kafka's cleaner byte for byte. Old-format
 batches are always converted, as in Kafka 4. Kafka's counterpart: the RecordFilter of Cleaner.cleanInto, and
@@ -70,7 +70,10 @@ class RecordFilter:
         self._kept_ends = {job.end_offset, *lost_ends}
         last_offsets = {end - 1 for end in self._kept_ends} | {last for _, last in job.live_producers.values()}
         self._last_offsets = memoryview(array("q", sorted(last_offsets)))
-        """The sorted last offsets of the data batches that must be kept even if they become empty."""
+        """Identifies the data batches that must be kept even if they become empty.
+
+        Each entry is the last offset of one such batch. The entries are sorted.
+        """
         self.keeps_old_tombstones = True
         """Whether old-format tombstones, which have no delete horizon, are kept in the segment that is being
         compacted.
@@ -103,9 +106,9 @@ class RecordFilter:
             chunk.at += batch.size
 
     def _has_lost_tombstones(self, batch: RecordBatch, kept: Buffer | None) -> bool:
-        """Whether this compaction pass may have removed expired tombstones or an expired marker from the batch.
+        """Whether this compaction pass may have removed an expired tombstone from the batch.
 
-        `kept` is what remains of the batch.
+        An expired transaction marker counts as a tombstone here. `kept` is what remains of the batch after the pass.
         """
         if batch.magic < CURRENT_MAGIC:
             return not (self.keeps_old_tombstones or self._job.keeps_tombstones)
@@ -175,8 +178,9 @@ class RecordFilter:
         This is only for batches that were converted from an old message format. They have no producer sequences, so
         their offset range can safely change.
 
-        An empty batch is returned unchanged. So is the last batch of the compaction pass, because the compacted part of
-        the log must still end at the same offset. Kafka's cleaner does shrink the last batch.
+        Two kinds of batch are returned unchanged: an empty batch, and the last batch of the compaction pass. Shrinking
+        the last batch would change the offset at which the compacted part of the log ends. (Kafka's cleaner shrinks
+        that batch anyway.)
         """
         if not batch.records_count or batch.next_offset == self._job.end_offset:
             return batch.buffer

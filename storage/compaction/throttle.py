@@ -29,8 +29,9 @@ class Throttle:
         self.clock = clock
         self._sleep = sleep
         self._owed = 0.0
-        """How many more bytes have been read or written than the rate limit allows so far. The value is negative if the
-        pass is below the limit.
+        """The bytes of I/O in excess of the rate limit. The pass sleeps until this excess is gone.
+
+        A negative value is unused budget.
         """
         self._known_at = clock()
 

@@ -24,9 +24,10 @@ class TransactionTracker:
         self._aborted: dict[int, AbortedTransaction] = {}
         """The aborted transactions that have begun but not yet ended at the scan's position, by producer id."""
         self._met: set[int] = set()
-        """The ids of the producers whose current transaction has a data batch that the scan has already seen.
+        """The ids of the producers that are in the middle of a transaction at the scan's position.
 
-        Aborted transactions count too.
+        An id is added when the scan sees a transactional data batch, even an aborted one. The id is removed at the
+        transaction's marker.
         """
         self.still_aborted: list[AbortedTransaction] = []
         """The aborted transactions that still have batches in the log, and so need an entry in the cleaned segment's

@@ -39,7 +39,10 @@ from storage.offset_index import RELATIVE_OFFSET_MAX
 CHUNK_BYTES: Final = 1 << 20
 _MAGIC_POSITION: Final = 16
 _PREFIX: Final = Struct(">qiIbI")
-"""Base offset, length, the CRC of an old message, magic, the CRC of a batch."""
+"""The first fields of a batch: base offset, length, CRC (formats 0 and 1), magic, CRC (format 2).
+
+The position of the CRC depends on the format, so both positions are read.
+"""
 _KNOWN_ATTRIBUTES_MAX: Final = 0x7F
 
 
@@ -50,7 +53,9 @@ class DamagedRange(NamedTuple):
     end: int
     """The position of the next valid batch, or the size of the file."""
     next_offset: int
-    """The offset after the last valid batch before the damage. The damaged batches cannot have had lower offsets."""
+    """The lowest offset that the damaged batches can have had. If the previous valid batch ends with offset 99, this is
+    100.
+    """
     problem: str
     fault: BatchFault = BatchFault.OTHER
 
@@ -73,8 +78,8 @@ class BatchChain:
         self.position = 0
         """The file position at which the scan continues.
 
-        The property `buffered` has the bytes from this position on that have already been read. A caller may take
-        batches from those bytes and validate them without this scanner. The caller must then advance `position` and
+        The scanner reads ahead, and the property `buffered` has the bytes that it has read but not yet scanned. A
+        caller may take batches from `buffered` and validate them itself. The caller must then advance `position` and
         `next_offset` past those batches.
         """
         self._file = TolerantReader(file, size)
@@ -110,9 +115,11 @@ class BatchChain:
     ) -> Iterator[RecordBatch | Defect]:
         """Yields the segment's valid batches, and a `Defect` for each damaged range between them.
 
-        `last_epoch` is the highest valid leader epoch, or -1 if unknown. `epoch_at` returns the expected leader epoch
-        at an offset. If the epochs of two batches are out of order, `epoch_at` decides which batch is damaged. Batches
-        beyond the segment's end offset count as damage, unless `may_overlap` is set.
+        - `last_epoch` is the highest valid leader epoch, or -1 if unknown.
+        - `epoch_at` returns the expected leader epoch at an offset. If the epochs of two batches are out of order,
+          `epoch_at` decides which batch is damaged.
+        - `may_overlap` allows the segment's offsets to overlap those of the next segment. Without the flag, a batch
+          that goes past the segment's end offset counts as damage.
         """
         first: DamagedRange | None = None
         epoch = -1

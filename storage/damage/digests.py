@@ -30,8 +30,8 @@ Replicas send each other their digests, of 8 bytes each. With this minimum, that
 size.
 """
 RANGE_BYTES_MAX: Final = 64 << 20
-"""The upper limit for the target number of log bytes per digest. `choose_shift` rounds the target up, so a digest can
-cover about twice as much.
+"""Limits how many log bytes one digest covers. The limit is approximate: `choose_shift` rounds the number of offsets
+per digest up to a power of two, which can double the bytes.
 
 Two replicas cannot always compare an offset range by its digest. For example, one replica may have no digest for the
 range yet. Both replicas must then read the range's batches again, and smaller ranges mean less reading.

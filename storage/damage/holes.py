@@ -51,10 +51,9 @@ class Verdict(Enum):
     log.
     """
     REPORT = auto()
-    """The offsets are only reported as missing, and no repair is started.
+    """No repair is started, because the missing offsets lie before the log's start or after its end.
 
-    The missing offsets lie before the log's start or after its end, not inside the log. A follower needs no repair for
-    that, because normal replication fetches what it needs. If this replica becomes the leader, it reports the loss.
+    A follower gets the records that it needs through normal replication. A leader reports the offsets as lost.
     """
 
 

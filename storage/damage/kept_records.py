@@ -95,8 +95,8 @@ def _check_space(log: Log, size: int) -> None:
     """Raises DiskFullError if saving `size` bytes of records as a stray log would take more than half of the free
     space.
 
-    The disk's reserved space counts as free here. Local retention cannot delete the records' segments until the records
-    are saved. If a full disk prevented the saving, the disk would therefore stay full.
+    The disk's reserved space counts as free here, so that the records can be saved even on a nearly full disk.
+    Otherwise the disk would stay full, because local retention deletes a segment only after its records are saved.
     """
     total, free = log.space.measure()
     if total > 0 and size > free // 2:

@@ -1,14 +1,16 @@
 """Moves stale segment files out of a log's folder. Such files are left over if the folder was copied more than once.
 
 Suppose that an operator copies a log with `rsync`. Retention or compaction then removes some segments, and the operator
-runs `rsync` again without `--delete`. The copy still has the removed segments. They would bring deleted records back,
-or overlap the segment that replaced them. A segment counts as such a leftover in only two cases:
+runs `rsync` again without `--delete`. The copy still has the removed segments. These stale segments would bring deleted
+records back, or overlap a compacted segment.
 
-- The manifest (the segment list saved at a clean shutdown) omits the segment. In addition, all listed segments must be
-  in the folder and complete.
-- The previous segment covers the segment's offsets.
+A clean shutdown saves a list of the log's segments, called the manifest. A segment counts as stale in only two cases:
 
-Leftovers are never deleted. They are moved up into the log directory, where Apache Kafka ignores plain files.
+- The folder has a complete copy of every segment in the manifest, and this segment is not in the manifest.
+- Compaction has already merged this segment into the previous segment.
+
+A stale `.log` file is never deleted. It is moved to the parent of the log's folder, where Apache Kafka ignores plain
+files.
 """
 
 from __future__ import annotations
@@ -173,8 +175,8 @@ class LeftoverSearch:
         return True
 
     def _set_aside(self, names: Sequence[str], reason: str) -> None:
-        """Moves stale `.log` files from the partition's folder up into the log directory, and deletes the other files
-        in `names`, such as their indexes.
+        """Removes the files in `names` from the log's folder. The `.log` files are moved to the parent folder. All
+        other files, such as indexes, are deleted.
 
         The indexes must not stay behind, because an index without a `.log` file would look like a lost segment.
         """

@@ -83,20 +83,19 @@ class DamageSearch:
             self._outdated += manifest.without_end
 
     def is_gap_a_hole(self, segment: Segment) -> bool:
-        """Whether missing offsets at the end of this closed segment count as damage during crash recovery.
+        """Whether crash recovery should treat missing offsets at the end of this closed segment as damage.
 
-        Records above the recovery point may not have been synced before a crash. So recovery normally does not treat
-        their absence as damage. The result is True if there is evidence of another cause: the segment's file is
-        missing, or is an outdated copy.
+        Usually it should not, because a crash is expected to lose unsynced records. But a crash does not explain a
+        segment file that is missing or is an outdated copy. The result is True in these two cases.
         """
         base_offset = segment.base_offset
         return base_offset in self.lost or (base_offset in self._outdated and not segment.is_marked_unsealed())
 
     def mark_lost_segments(self, segments: Sequence[Segment], synced: range, now_ms: int) -> None:
-        """Creates an empty placeholder file for every segment whose file was lost.
+        """Completes the list of lost segments (`self.lost`), and creates an empty placeholder file for each of them.
 
-        Some lost segments are already in `self.lost`. This method looks for more by comparing the manifest (the saved
-        segment list) with the files on disk, and adds them to `self.lost`.
+        `inspect_files` has already found some lost segments. This method finds the rest by comparing the manifest (the
+        saved segment list) with the files on disk.
         """
         sizes = {each.base_offset: each.size for each in segments}
         manifest = self._manifest or LogManifest()
@@ -129,15 +128,12 @@ class DamageSearch:
     def find_holes(self, segment: Segment, end_offset: int | None, synced_end: int, *, is_short: bool = False) -> None:
         """Scans the segment for damage, and stores the damaged ranges in `segment.holes`.
 
-        Only damage that begins below the offset `synced_end` is stored. Damage at later offsets may just be a write
-        that a crash interrupted, which recovery truncates.
-
-        `end_offset` is the offset at which the segment should end. Pass None if that offset is unknown because a crash
-        may have lost the segment's unsynced records.
-
-        A segment may end before `end_offset` without being damaged, because compaction may have removed its last
-        records. Set `is_short` if the caller knows that the last records were lost. The missing offsets then count as
-        damage.
+        - `end_offset` is the offset at which the segment should end. It is None if unknown, as for the last segment
+          after a crash.
+        - `synced_end` is the end offset of the synced records. Damage that begins there or later is ignored. Such
+          damage may just be an interrupted write, which recovery truncates.
+        - `is_short` says that the segment is known to have lost its last records. The missing offsets before
+          `end_offset` then count as damage. Normally they do not, because compaction may have removed those records.
         """
         if self._manifest is None:
             return

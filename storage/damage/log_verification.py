@@ -70,9 +70,14 @@ def _has_wrong_index_ends(segment: Segment, size: int, end_offset: int, max_time
     """Whether the last index entries of the active segment contradict its batches. That can happen if the entries were
     loaded from damaged index files.
 
-    `size`, `end_offset` and `max_timestamp` describe the verified part of the segment. More batches may have been
-    appended since the verification, so the indexes may have entries from `end_offset` on. Such an entry counts as wrong
-    if its file position is below `size`, or its timestamp is not above `max_timestamp`.
+    The start of the segment has been verified. That part has `size` bytes, ends before `end_offset`, and has the
+    largest timestamp `max_timestamp`.
+
+    Batches may have been appended since then, with new index entries for `end_offset` or later. These entries cannot be
+    verified, but must be plausible. A file position must be at least `size`, and a timestamp must be above
+    `max_timestamp`.
+
+    The result is also True if the segment's stored maximum timestamp is below `max_timestamp`.
     """
     offsets = segment.offset_index.tail
     times = segment.time_index.tail

@@ -7,9 +7,9 @@ all new consumers if the first segments are lost, and all producers if the last 
     first segments    the log starts after them, as if retention had deleted them
     last segments     an empty batch takes their offsets, so that none is assigned twice
 
-An operator may later put a lost last segment's file back. To make that safe, the empty batch is alone in a file with
-the lost file's name, and new records go to the next segment. The returned file then overwrites only the empty batch.
-This protection ends when compaction merges the empty batch's segment with other segments.
+An operator may later find the lost file of a last segment, and copy it back into the log's folder. That must not
+overwrite any new records. So the empty batch is written alone to a file with the lost file's name, and new records go
+to the next segment. This protection ends when compaction merges the empty batch's segment with other segments.
 
 A loss is accepted only for files that are missing or truncated. Damaged or unreadable bytes might still be recovered,
 so reads keep stopping at them. `broker/repair/single_replicas.py` decides which logs may accept a loss. Everything here
@@ -61,11 +61,11 @@ def find_lost_end(log: Log, high_watermark: int) -> range:
     """Returns the offsets that are missing because the log's last segment files were lost, or an empty range. Call this
     right after loading the log.
 
-    The range begins after the surviving batches. It ends at the highest offset that the log is known to have reached.
-    That offset comes from the log's other files or from the checkpointed `high_watermark`.
+    First, this function decides whether files were lost. It ignores the checkpointed `high_watermark` for that
+    decision, because an ordinary power failure can also leave the high watermark beyond the log's end.
 
-    A high watermark beyond the log's end does not prove that files were lost, because an ordinary power failure can
-    cause that too. Without other evidence, the range is empty.
+    If files were lost, the range begins after the surviving batches. It ends at the highest offset that the log is
+    known to have reached, according to the log's other files and `high_watermark`.
     """
     start_offset = log.log_end_offset
     holes = [(each, hole) for each in log.segments for hole in each.holes]
@@ -89,8 +89,8 @@ def _is_incomplete_batch(segment: Segment, hole: Defect) -> bool:
     """Whether the damaged range `hole` is just a batch that is cut off by the end of the file. This happens when a file
     is copied during a write.
 
-    A complete batch also seems cut off if damage has increased its length field. Its checksum tells the two cases
-    apart: it still matches the bytes up to the file's end. The result is then False.
+    A complete batch can also seem cut off, if damage has increased its length field. The checksum of such a batch still
+    matches the bytes up to the file's end. So this function returns False if the checksum matches.
     """
     if hole.fault is not BatchFault.TORN:
         return False

@@ -68,10 +68,12 @@ def find_absent_segments(
     `listed` are the base offsets in the manifest. `sizes` maps the base offset of each existing file to its size.
     `synced` is the range of offsets that the log is known to have on disk.
 
-    A missing segment is not reported in two cases:
+    A missing segment is not reported in these cases:
 
-    - The segment lay outside `synced`.
-    - The preceding segment now extends beyond the missing segment's base offset.
+    - The segment lies entirely before `synced`.
+    - The segment lies entirely after `synced`, and no later segment has data.
+    - The preceding segment's file covers the missing segment's base offset. The folder may have been copied from a
+      broker that divides the log into different segments.
     """
     present = sorted(each for each, size in sizes.items() if size)
     absent = []
@@ -120,7 +122,8 @@ def find_shortened_segments(
     `sizes` has a (base offset, file size) pair for each segment in the saved list of segments (the manifest).
 
     Segments that extend beyond the offset `synced_end` are not checked. After a crash, set `synced_end` to the recovery
-    point. Beyond that point, an index may date from before a truncation, and would make its segment look shortened.
+    point. A segment beyond the recovery point may have been truncated on purpose just before the crash. Its index may
+    still have the old entries, which would make the segment look shortened.
     """
     if any(name.endswith(SWAP) for name in names):
         return []
@@ -135,14 +138,16 @@ def find_shortened_segments(
 
 
 def find_outdated_segments(files: ReadableFiles, directory: str, names: Sequence[str], from_offset: int) -> list[int]:
-    """Finds the segments that were copied just before compaction replaced them, and returns their base offsets.
+    """Returns the base offsets of outdated segments in a log that was copied while compaction was running.
 
-    This can happen if someone copies a compacted log while the node runs. Suppose that `cp` has copied the `.log` file
-    of segment A. Compaction then merges A and the next segment, B, into a new A. The copy ends up with the old A and
-    without B. B's records are lost, but the gap looks like ordinary compaction.
+    For example, someone copies the log's folder with `cp` while the node runs:
 
-    A's time index reveals the loss, because `cp` reaches that file only after the merge. The copied index is either
-    missing, or does not match the old A.
+    1. `cp` copies the `.log` file of segment A.
+    2. Compaction merges A and the next segment, B, into a new A, and deletes B.
+    3. `cp` reaches A's time index. It copies the index of the new A, or finds no index at that moment.
+
+    In the copy, A is outdated and B's records are lost. The gap looks like ordinary compaction, but A's time index
+    reveals the loss: the index is missing, or does not match the `.log` file.
 
     Only the segments from `from_offset` on are checked. Below the recovery point, this check is not needed: the saved
     list of segments (the manifest) shows that B is missing.
@@ -166,11 +171,14 @@ def _is_shortened(
     """Whether the segment file has lost its last batches.
 
     An index entry that points beyond the file's last batch suggests such a loss. But indexes have no checksum, and the
-    entry may simply be damaged. So an entry counts only if both of its fields point beyond the last batch. The fields
-    are offset and position in the offset index, and timestamp and offset in the time index.
+    entry may simply be damaged. So two values must agree. The result is True in these cases:
 
-    `stored_size` is the file's size as recorded earlier. If that size is known, it is checked instead of the time
-    index.
+    - In the last entry of the offset index, both the offset and the position lie beyond the last batch.
+    - The file is smaller than `stored_size`, and its batches end before the offset `following`.
+    - `stored_size` is None. In the last entry of the time index, both the timestamp and the offset lie beyond the
+      file's batches.
+
+    `stored_size` is the file's size as recorded earlier, if known. `following` is the next segment's base offset.
     """
     prefix = f"{directory}/{file_name(base_offset, '')}"
     path = prefix + LOG

@@ -116,7 +116,10 @@ def read_records(log: ReadableLog, start_offset: int, end_offset: int) -> RangeR
 
 
 def hash_record(record: Record, *, is_control: bool) -> int:
-    """Hashes the parts of a record that a consumer sees, and nothing that compaction or compression can change."""
+    """Hashes a record's key, value, headers and timestamp, together with `is_control`.
+
+    The hash stays the same if compaction or compression rewrites the record's batch.
+    """
     content = encode_record(0, 0, record.key, record.value, record.headers)
     return int.from_bytes(blake2b(pack(">q?", record.timestamp, is_control) + content, digest_size=8).digest())
 
@@ -165,10 +168,10 @@ def _list_segments(log: ReadableLog, start_offset: int, end_offset: int) -> Iter
 
 
 def _read(log: ReadableLog, segment: Segment, start_offset: int, end_offset: int, max_bytes: int) -> tuple[bytes, int]:
-    """Reads the segment's batches that end between `start_offset` and `end_offset`.
+    """Reads the segment's batches for an offset range. A batch is included if its last offset is in the range.
 
-    Returns their bytes, and the offset at which the read ended. That offset is below `end_offset` if the batches exceed
-    about `max_bytes`.
+    Returns the batches' bytes, and the offset at which the read ended. The read stops early after roughly `max_bytes`,
+    and the returned offset is then below `end_offset`.
     """
     if segment.holes:
         raise DecodeError("the segment has holes")

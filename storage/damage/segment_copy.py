@@ -105,12 +105,14 @@ class SegmentCopy:
             self.new.set_holes([*self.new.holes, defect._replace(position=position, end_position=self.new.size)])
 
     def keep_part(self, hole: Defect, offsets: range) -> None:
-        """Marks `offsets` as still damaged in the copy. These offsets are the part of the damaged range `hole` that no
-        other replica could supply.
+        """Marks `offsets` as still damaged in the copy, because no other replica could supply them. They are a part of
+        the damaged range `hole`.
 
-        The copy needs invalid bytes in place of these offsets. Otherwise the next scan would take the missing offsets
-        for an ordinary gap. The first unrepaired part of `hole` gets the old segment's damaged bytes, if there are any.
-        In all other cases, this method writes a batch header with an invalid magic value.
+        This method writes invalid bytes in place of these offsets. Without such bytes, the next scan would take the
+        missing offsets for an ordinary gap.
+
+        A hole can have several unrepaired parts. For the first part, the invalid bytes are the hole's bytes from the
+        old segment. For a later part, or a hole without bytes, they are a batch header with an invalid magic value.
 
         Zeros are not used as the invalid bytes. Another release of Barnabas might serve zeros to clients, and
         librdkafka crashes on them.

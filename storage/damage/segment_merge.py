@@ -29,8 +29,10 @@ from storage.segment import Segment
 
 
 def find_dependent_offsets(log: Log, holes: Sequence[Defect]) -> range:
-    """Returns the range of offsets whose records may have been deleted or aborted by a tombstone or transaction marker
-    that is now lost. `holes` are the log's damaged ranges.
+    """Returns the range of offsets that a lost tombstone or transaction marker may have applied to.
+
+    `holes` are the log's damaged ranges. A hole may have held a tombstone that deleted earlier records, or a marker
+    that aborted them.
 
     The range ends with the last hole. Its start depends on where the holes are:
 

@@ -1,4 +1,7 @@
-"""What a log knows about its damage. Ranges that are certainly damaged are stored elsewhere, in `Segment.holes`."""
+"""Tracks the offsets that seem to be missing from a log, and the progress of the log's repair.
+
+A range that is certainly damaged is called a hole. Holes are not tracked here, but in `Segment.holes`.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +11,10 @@ from storage.damage.holes import Defect, Verdict
 
 
 class LostStart(NamedTuple):
-    """The first segments of a log, whose files were lost. The log remembers them, because the files may be put back."""
+    """Describes the segments whose files are missing from the start of a log.
+
+    The log remembers these segments, because an operator may put the files back.
+    """
 
     log_start_offset: int
     """The log start offset before the loss. Records below this offset were deleted on purpose."""
@@ -37,9 +43,10 @@ class DamageState:
     is_being_merged = False
     """Whether a repair has begun to merge another replica's batches into this compacted log."""
     accepted: tuple[Defect, ...] = ()
-    """The offset ranges whose records the log has given up as lost since the node started.
+    """The offset ranges whose loss was accepted since the node started. Only the latest range is kept for each kind of
+    `Evidence`.
 
-    A log gives up lost records only if the partition has no other replica to repair them from. The log then continues
+    A loss is accepted only if the partition has no other replica to copy the records from. The log then continues
     without those records; see lost_ends.py.
     """
     _lost_start: LostStart | None = None
@@ -64,12 +71,13 @@ class DamageState:
     def find_missing(self, log_start_offset: int) -> Defect | None:
         """Returns the range of offsets that seems to be missing from the log, or None.
 
-        A range is normally returned until the log start offset reaches the range's end. By then, the records would have
-        been deleted anyway.
+        A range is no longer returned once retention would have deleted its records anyway. That requires two things:
 
-        That rule would hide a loss of the log's first segments, because the log then already starts at the range's end.
-        So a range is also returned until the log start offset passes the `local_start_offset` that `note_missing` was
-        given.
+        - `log_start_offset` has reached the end of the range.
+        - `log_start_offset` is above the log's local start offset at the time of `note_missing`.
+
+        The second condition matters if the log's first segments were lost. Such a log already starts at the end of the
+        range, so the first condition alone would hide the loss.
         """
         return self.missing if log_start_offset < self._missing_until else None
 
@@ -95,15 +103,18 @@ class DamageState:
         self.accepted = (*(each for each in self.accepted if each.evidence is not loss.evidence), loss)
 
     def note_lost_start(self, lost: LostStart, local_start_offset: int) -> None:
-        """Remembers that the log's first segments were lost. Segments at or after `local_start_offset` are left out,
-        because the log has those offsets."""
+        """Records that the files of the log's first segments were lost.
+
+        `local_start_offset` is the first offset that the log has on disk now. Only the lost segments that begin below
+        that offset are recorded.
+        """
         absent = tuple(each for each in lost.segments if each < local_start_offset)
         self._lost_start = lost._replace(segments=absent) if absent else None
         self._lost_start_until = local_start_offset
 
     def find_lost_start(self, local_start_offset: int) -> LostStart | None:
-        """Returns the log's lost first segments, as stored by `note_lost_start`.
+        """Returns the lost segments that `note_lost_start` has recorded, or None if there are none.
 
-        Returns None if there are none, or if the log's local start offset has changed since that call.
+        The result is also None if `local_start_offset` differs from the value that was passed to `note_lost_start`.
         """
         return self._lost_start if local_start_offset == self._lost_start_until else None

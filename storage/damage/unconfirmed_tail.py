@@ -37,9 +37,10 @@ class UnconfirmedTail(NamedTuple):
 
     @property
     def is_suspect(self) -> bool:
-        """Whether the log's last batches are probably damaged.
+        """Whether the log's last batches are probably damaged: they follow an offset gap, or their leader epochs are
+        out of order.
 
-        A batch that only begins a new leader epoch is not suspect, because a new epoch begins after every election.
+        A new leader epoch alone is no sign of damage, because every election begins a new epoch.
         """
         return self.gap > 0 or self.is_out_of_order
 

@@ -79,8 +79,8 @@ def read_range(file: PositionalReader, size: int, position: int) -> bytes:
 def read_whole_file(files: ReadableFiles, path: str) -> bytes:
     """Reads an index, a checkpoint or a snapshot.
 
-    If any block is unreadable, the whole result consists of invalid filler bytes. Most of these files have no checksum,
-    so filler bytes in only one block could go unnoticed.
+    Most of these files have no checksum, so a decoder might not notice a single block of filler bytes. Therefore, if
+    any block is unreadable, the file's whole content is replaced with invalid filler bytes in the result.
     """
     try:
         return files.read_bytes(path)

@@ -90,13 +90,14 @@ class SegmentVerification:
     def expect_transactions(
         self, open_at_start: dict[int, int], stored: Sequence[AbortedTransaction], may_be_removed: Callable[[int], bool]
     ) -> None:
-        """Makes the verification check the segment's transaction index, whose entries are `stored`.
+        """Makes the verification also check the segment's transaction index. `stored` has the entries of that index.
 
         `open_at_start` has the first offset of each transaction that is open at the segment's start, by producer id.
 
         An index entry may point to a batch that no longer exists. For example, the entry says that a transaction starts
-        at offset 10, but the transaction's first remaining batch is at 15. The entry is accepted if
-        `may_be_removed(10)` returns True, meaning that retention or compaction may have removed offset 10.
+        at offset 10, but the transaction's first remaining batch is at 15. The verification then calls
+        `may_be_removed(10)` to ask whether retention or compaction may have removed offset 10. If so, the entry counts
+        as correct.
         """
         self.open_transactions = dict(open_at_start)
         self._stored_aborted = {each.last_offset: each for each in stored}

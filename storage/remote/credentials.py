@@ -41,8 +41,9 @@ _AZURE_IDS: Final = (
 _Variables = Mapping[str, tuple[tuple[str, ...], ...]]
 """Describes the credential sources in the environment, in order of precedence.
 
-Each key is the variable that selects a source. Its value lists the other variables that the source needs, each as a
-tuple of alternative names.
+Each key is the name of the environment variable that selects a source. The key maps to the other variables that this
+source needs. A variable can have several names, so each is given as a tuple such as
+`("AZURE_CLIENT_ID", "AZURE_STORAGE_CLIENT_ID")`.
 """
 _CREDENTIAL_VARIABLES: Final[Mapping[str, _Variables]] = {
     "s3": {"AWS_ACCESS_KEY_ID": (("AWS_SECRET_ACCESS_KEY",),), "AWS_WEB_IDENTITY_TOKEN_FILE": (("AWS_ROLE_ARN",),)},

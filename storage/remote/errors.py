@@ -68,7 +68,7 @@ class ObjectExistsError(StoreError):
 
 
 class CorruptObjectError(DamagedCopyError):
-    """An object is too short, cannot be decoded, or has other contents than its name says."""
+    """An object is too short, cannot be decoded, or holds the wrong data, such as that of another segment."""
 
 
 class PartlyCorruptError(CorruptObjectError):

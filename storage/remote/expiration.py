@@ -93,9 +93,9 @@ def _log_segments(
 def obsolete_segments(partition: RemotePartition, lineage: Lineage, start_offset: int) -> Iterator[RemoteSegment]:
     """Yields the completely uploaded remote segments below the log start offset, oldest first.
 
-    Segments that cannot belong to this log are skipped. For example, the log has leader epoch 5 at `start_offset`, and
-    a segment below that offset ends with epoch 7. Epochs never decrease within a log, so that segment may be part of
-    another replica's log.
+    A segment is skipped if its last leader epoch is higher than the log's epoch at `start_offset`. Epochs never
+    decrease within a log, so such a segment cannot belong to this log. Another replica's log may still need the
+    segment.
     """
     if not lineage.epochs:
         return

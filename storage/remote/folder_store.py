@@ -167,9 +167,9 @@ class FolderStore:
         return self._files.open(path)
 
     def _remove_empty_folders(self, folder: str) -> None:
-        """A hook for subclasses, which does nothing here.
+        """Lets a subclass remove `folder` and its parents if deleting objects has left them empty.
 
-        Removing a folder is safe only with an operation that fails unless the folder is empty. The `Files` interface
+        This base class removes nothing. A safe removal must fail if the folder is not empty, and the `Files` interface
         has no such operation.
         """
 

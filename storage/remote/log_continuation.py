@@ -23,10 +23,10 @@ from storage.remote.segment_metadata import RemoteSegment
 
 
 def last_remote_segment(remote: RemotePartition, offset: int, log_end_offset: int) -> RemoteSegment | None:
-    """Returns the remote segment that contains `offset`, which is the log's last offset in remote storage.
+    """Returns the remote segment after which a local log can continue, or None if there is none.
 
-    The segment must end before `log_end_offset`. If several qualify, the one with the highest leader epoch at `offset`
-    is chosen. Returns None if none qualifies.
+    `offset` is the last offset that the log needs from remote storage. A segment qualifies if it contains `offset` and
+    ends before `log_end_offset`. If several qualify, the one with the highest leader epoch at `offset` is chosen.
     """
     # After an unclean election the segments of the former leader remain for a while, with lower epochs.
     return max(

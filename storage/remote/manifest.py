@@ -48,8 +48,9 @@ class Manifest(NamedTuple):
     encryption: Encryption | None
     indexes: Mapping[str, ByteRange]
     identity: SegmentIdentity | None = None
-    """Identifies the segment that this manifest describes. It is only set in a decoded manifest, and early versions of
-    Aiven's plug-in omit it.
+    """The id and offsets of the segment that this manifest describes.
+
+    Only `decode_manifest` sets this field. It stays None for manifests from early versions of Aiven's plug-in.
     """
 
     @property
@@ -161,7 +162,13 @@ def _decode_positions(chunk_index: Any, count: int) -> tuple[Sequence[int], int]
 def encode_chunk_sizes(sizes: Sequence[int]) -> bytes:
     """Encodes the stored sizes of a segment's chunks for its manifest.
 
-    | count u32 | base u32 | width u8 | all sizes but the last, minus base, `width` bytes each | last size u32 |
+    The encoding has these fields:
+
+    - count (u32): the number of chunks.
+    - base (u32): the smallest chunk size, not counting the last chunk.
+    - width (u8): the number of bytes in each difference.
+    - differences: the chunk's size minus base, for each chunk except the last.
+    - last size (u32): the size of the last chunk.
 
     If there is one chunk, only the count and the last size are written. If there is no chunk, only the count is
     written.

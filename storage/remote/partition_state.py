@@ -196,8 +196,9 @@ class RemotePartition:
                 yield segment
 
     def drop_replaced_copies(self, is_damaged: Callable[[RemoteSegment], object]) -> None:
-        """Forgets the damaged remote segments that have been replaced by another upload. A segment counts as replaced
-        if other segments contain both the first and the last record of the damaged one.
+        """Forgets each damaged remote segment that another upload has replaced.
+
+        A segment counts as replaced if its first record and its last record can each be found in another segment.
         """
         for segment in self.finished.copy():
             lineage = Lineage(segment.leader_epochs, segment.end_offset + 1)
@@ -209,8 +210,8 @@ class RemotePartition:
         return next(self.copies(offset, lineage), None)
 
     def copied_end(self, offset: int, lineage: Lineage, limit: int, skipped: Container[Uuid] = ()) -> int:
-        """Returns how far remote storage has the log's records without a gap, starting at `offset`. The result is an
-        exclusive end offset. The search stops once it has passed `limit`.
+        """Searches forward from `offset`, and returns the first offset that is not in any remote segment. The search
+        ends early once it has passed the offset `limit`.
 
         A remote segment counts only if all of these hold:
 

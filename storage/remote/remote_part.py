@@ -26,7 +26,7 @@ class RemotePart(NamedTuple):
     """The log's (leader epoch, start offset) pairs. Epochs that the replica's files lack are filled in from the remote
     segments."""
     start_offset: int
-    """The log start offset, advanced past the offsets that are known to be deleted."""
+    """The log start offset. It is higher than the replica's stored value if more records are known to be deleted."""
     readable_from: int
     """The lowest offset from which the log can be read without a gap: completely uploaded remote segments cover all
     offsets from here up to the local log. If this offset is above `start_offset`, the offsets in between are missing.

@@ -91,9 +91,9 @@ def manifest_fields(segment: RemoteSegment) -> dict[str, object]:
 def encode_custom_metadata(fields: frozenset[str], stored_bytes: int, prefix: str, name: str) -> bytes | None:
     """Encodes a remote segment's custom metadata as Kafka's tagged fields. Returns None if `fields` is empty.
 
-    The metadata can include `prefix`, the prefix of the segment's object keys. This broker never uses the stored
-    prefix. Like Aiven's plug-in, it finds objects by the currently configured prefix. With the stored prefix, a
-    restored copy of a cluster would access the original cluster's objects.
+    The metadata can include `prefix`, the prefix of the segment's object keys. This broker writes the prefix, but
+    always finds objects by the currently configured prefix, as Aiven's plug-in does. Otherwise a restored copy of a
+    cluster would access the original cluster's objects.
     """
     values = (_varlong(stored_bytes), _compact_string(prefix), _compact_string(name))
     tagged = [

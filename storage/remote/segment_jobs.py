@@ -48,8 +48,8 @@ INDEX_ENTRIES_MAX: Final = 4096
 """The maximum number of entries cached for one remote index. A larger index is thinned out evenly.
 
 Thinning lets the default cache hold the indexes of about a thousand full segments instead of sixteen. In return, a
-lookup in a thinned index has to scan up to 256 KB of batches. But those batches are in a block of the segment that the
-read must download anyway.
+lookup in a thinned index has to scan up to 256 KB of batches. The scan costs little, because a remote segment is
+downloaded in large blocks. The scanned batches are in a block that the fetch needs anyway.
 """
 
 Index: TypeAlias = OffsetIndex | TimeIndex | transaction_index.TransactionIndex

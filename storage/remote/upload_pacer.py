@@ -45,7 +45,7 @@ class UploadPacer:
             yield part[position:] if position else part
 
     def _wait(self, size: int) -> None:
-        """Sleeps as long as uploading `size` bytes takes at the current rate limit. Concurrent uploads wait one after
+        """Sleeps for the time that the current rate limit allots to `size` bytes. Concurrent uploads wait one after
         another.
         """
         with self._lock:

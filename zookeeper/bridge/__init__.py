@@ -1,9 +1,11 @@
 """Mirrors a KRaft cluster into the znodes that Apache Kafka kept, and executes the requests that old tools write there.
 
-    cluster ─ cluster_reader.py ─→ Snapshot ─┐ brokers.py    ┌─→ changes ── session.py ────────→ ZooKeeper
-                                             ├─ topics.py ───┤
-    ZooKeeper ─ znode_watcher.py ─→ Tree ────┘ configs.py    └─→ requests ─ bridge.py ─→ cluster
-                                               elections.py, all of them pure
+Each poll has three steps:
+
+1. `cluster_reader.py` reads the cluster into a `Snapshot`, and `znode_watcher.py` reads ZooKeeper into a `Tree`.
+2. `brokers.py`, `topics.py`, `configs.py` and `elections.py` compare the `Snapshot` with the `Tree`. These modules do
+   no I/O. They return znode changes and admin requests.
+3. `session.py` writes the znode changes to ZooKeeper, and `bridge.py` sends the admin requests to the cluster.
 
 Start with `bridge.py`. A bridge keeps all its state in the cluster or in ZooKeeper, so it can stop at any moment, and
 another bridge can continue.
@@ -16,5 +18,6 @@ Settings are the exception: there, the tool's edit wins.
 The bridge never writes to a ZooKeeper path that holds an Apache Kafka cluster's metadata. After a migration to KRaft,
 that metadata is still needed for a rollback.
 
-Topic settings are read at 200 topics per second. The bridge's start time and memory grow with the number of partitions.
+To notice changed topic settings, each poll rereads the settings of 200 topics, in rotation. The bridge's start time and
+memory grow with the number of partitions.
 """

@@ -121,8 +121,8 @@ class Bridge:
     def sync(self) -> bool:
         """Synchronizes ZooKeeper and the cluster once.
 
-        Returns True if there was nothing to send to the cluster. Returns False if old Kafka tools had made requests
-        through ZooKeeper, in which case the next poll should follow soon.
+        Returns whether the bridge may pause before the next poll. The result is False if old Kafka tools had left
+        requests in ZooKeeper for the cluster.
         """
         if self._cluster_id is None:
             self._cluster_id = self._client.retry(self._client.view).cluster_id or ""

@@ -4,7 +4,7 @@
     /brokers/ids/1      {"listener_security_protocol_map":{"PLAINTEXT":"PLAINTEXT"},"endpoints":["PLAINTEXT://host:9092"],
                          "jmx_port":-1,"host":"host","timestamp":"...","port":9092,"version":4}
     /controller         {"version":1,"brokerid":1,"timestamp":"..."}
-    /controller_epoch   how many bridges have worked here so far
+    /controller_epoch   a counter that rises whenever a bridge becomes active
 
 The broker and controller znodes are ephemeral, as Kafka's were. So they disappear when the bridge stops, and no tool
 reads an outdated list. /controller names the quorum leader if that node is also a broker. Otherwise /controller names a

@@ -28,9 +28,9 @@ TOPICS_PER_POLL: Final = 200
 """The number of topics whose settings one poll refreshes."""
 TOPICS_A_REQUEST: Final = 500
 POLLS_AFTER_CHANGE: Final = 3
-"""How many polls reread the settings of a topic or broker after the settings were changed.
+"""After the settings of a topic or broker have changed, `poll` rereads them this many times.
 
-One poll is not enough, because the broker that responds may not have the change yet.
+Once is not enough, because the responding broker may not have the change yet.
 """
 OF_TOPIC: Final = 1
 OF_BROKER: Final = 2

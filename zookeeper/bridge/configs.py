@@ -4,10 +4,11 @@
     /config/topics/NAME, /config/brokers/ID, /config/users/NAME, /config/users/NAME/clients/NAME, /config/clients/NAME,
     /config/ips/ADDRESS, with <default> for the defaults
 
-A tool reads such a znode, changes a setting, and writes the whole znode back. The bridge keeps a copy of each znode
-under the znode SEEN. Comparing the two shows which settings the tool has changed. The bridge sends the changed settings
-to the cluster, where they override the current values. For all other settings, the cluster's values are written to the
-znode.
+A tool reads such a znode, changes a setting, and writes the whole znode back. To see which settings the tool has
+changed, the bridge compares the znode with a private copy of its previous content (see `seen_path`).
+
+The changed settings are sent to the cluster, where they override the current values. All other settings go in the
+opposite direction, from the cluster to the znode.
 """
 
 from __future__ import annotations

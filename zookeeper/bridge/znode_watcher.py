@@ -32,9 +32,9 @@ class ChangedZnodes(NamedTuple):
     topics: set[str]
     configs: set[str]
     notes: list[Change]
-    """The changes that delete the notification znodes under /config/changes that a poll has read.
+    """The deletions of the notification znodes that the poll has read.
 
-    Apply these changes only after processing the notifications.
+    Tools create these znodes under /config/changes. Apply the deletions only after processing the notifications.
     """
 
 

@@ -33,12 +33,14 @@ class BridgeRunner:
         self._logged_reason = ""
 
     def ensure(self, session: int) -> None:
-        """Starts the bridge's thread if it is not running, and restarts it if `session` has changed. Within one
-        session, starts are at least `AGAIN_S` apart.
+        """Starts the bridge's thread if it is not running, and restarts the thread if `session` has changed.
 
-        If ZooKeeper loses its data, it rejects the clients that were connected before (see connection.py). So after a
-        failure, the node opens a new ZooKeeper session. `session` counts these sessions. The bridge's thread has a
-        separate ZooKeeper client, and the restart replaces that client too.
+        `session` is the number of ZooKeeper sessions that the node has opened so far. The node opens a new session
+        after a failure, because a ZooKeeper that has lost its data rejects its earlier clients (see connection.py). The
+        bridge's thread has its own ZooKeeper client, which would be rejected too. Restarting the thread replaces that
+        client.
+
+        While `session` is unchanged, the thread is started at most once in `AGAIN_S` seconds.
         """
         is_recent = time.monotonic() - self._began_s < AGAIN_S
         if self._thread is not None and session == self._session and (self._thread.is_alive() or is_recent):

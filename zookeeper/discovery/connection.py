@@ -1,11 +1,11 @@
 """A node's blocking connection to ZooKeeper, for the znodes by which nodes find each other (`roster.py`).
 
-After any failure, the next call creates a new kazoo client, because ZooKeeper may have lost its data. The old client
-would then have seen a higher transaction id than the server has, and the server would reject it forever.
+After any failure, the next call creates a new kazoo client, because ZooKeeper may have lost its data. A client
+remembers the highest transaction id that it has seen. After a data loss, the server's transaction id is lower than
+that, so the server would reject the old client forever.
 
 With `zookeeper.set.acl=true`, only the node's own login may change the znodes that it creates. Otherwise a new znode
-gets its parent's ACL, as far as ZooKeeper lets the node read that ACL. `inherit_acl` explains what happens to the
-entries that ZooKeeper hides.
+gets a copy of its parent's ACL. ZooKeeper may hide some entries of the parent's ACL from the node; see `inherit_acl`.
 """
 
 from __future__ import annotations
@@ -110,11 +110,14 @@ class ZooKeeperConnection:
             return View(found and _decode(found[0], Roster), others, *self._occupant(client))
 
     def _occupant(self, client: KazooClient) -> tuple[bool, str | None]:
-        """Returns (whether an Apache Kafka cluster uses this ZooKeeper path, the cluster id in /cluster/id or None).
+        """Finds out which cluster uses this ZooKeeper path. Returns a pair:
 
-        A Barnabas bridge writes the same znodes as Kafka, and only its marker znode tells the two apart. A bridge
-        creates the marker first and removes it last. It may start or stop while this method is reading, so the marker
-        is read twice: before and after the other znodes. If either read finds it, there is a bridge.
+        - Whether an Apache Kafka cluster uses the path.
+        - The cluster id in /cluster/id, or None if that znode is missing.
+
+        A Barnabas bridge writes the same znodes as Kafka, and can be recognized only by its marker znodes, BRIDGE and
+        ACTIVE. A bridge may start or stop while this method is reading. So the markers are read twice: before and after
+        the other znodes. A marker counts as present if either read finds it.
         """
         before = client.exists_async(self._root + ACTIVE), client.exists_async(self._root + BRIDGE)
         cluster = client.get_async(self._root + CLUSTER_ID)

@@ -107,8 +107,10 @@ class RosterSync:
     async def _poll(self) -> bool:
         """Polls ZooKeeper once, and acts on the result.
 
-        Returns False to ask for an early next poll, if this node is not ready or other nodes are waiting to start.
-        After the first `HURRY_S` seconds of this task, the result is always True.
+        Returns True if the next poll can wait for the normal interval, and False if it should come sooner.
+
+        The result is False while this node is not ready or other nodes are waiting to start. This applies only in the
+        first `HURRY_S` seconds of the task.
         """
         view = View()
         try:

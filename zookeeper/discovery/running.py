@@ -1,15 +1,15 @@
-"""Decides a running node's next step, from its role in the quorum and the contents of ZooKeeper.
+"""Decides a running node's next step, from its role in the quorum and the contents of ZooKeeper. Does no I/O.
 
-This module does no I/O. It also handles two unusual situations.
+The decisions cover two unusual situations.
 
 In the first situation, ZooKeeper loses its data while the running cluster cannot reach it. A node with an empty disk
 then sees no cluster in ZooKeeper, and creates a second cluster. If the original cluster reconnects within ten minutes,
 the second cluster's nodes stop, and keep their data. If it reconnects later, both clusters keep running.
 
 In the second situation, two of three voters come back with empty disks, so no leader can be elected. After 10 s, the
-third voter makes itself the only voter. Its log may lack the latest metadata changes, which are then lost. A broker
-that has already applied those changes stops. After a restart, that broker uses the remaining voter's metadata, and
-marks any topics that are missing from it as stray.
+third voter makes itself the only voter. Any metadata changes that are missing from this voter's log are lost. If a
+broker has already applied a lost change, the broker stops. After a restart, the broker uses the remaining voter's
+metadata. The broker's logs of topics that are not in this metadata are marked as stray.
 """
 
 from __future__ import annotations
@@ -25,10 +25,11 @@ from zookeeper.discovery.starting import is_taken, why_abandoned, why_not_beside
 LEADERLESS_S: Final = 10.0
 """How long a node waits for Raft to elect a leader, before it concludes that no election can succeed."""
 YOUNG_MS: Final = 10 * 60_000
-"""How long after its creation a cluster can still be stopped as a mistake.
+"""The age up to which a mistakenly created cluster gives way to the original cluster.
 
 Suppose that ZooKeeper loses its data while a cluster cannot reach it. A node with an empty disk then creates a second
-cluster at the same ZooKeeper path. If the original cluster reconnects within this time, the second cluster stops.
+cluster at the same ZooKeeper path. If the original cluster reconnects before the second cluster reaches this age, the
+second cluster stops.
 """
 
 
@@ -60,7 +61,10 @@ class KeepRoster(NamedTuple):
 
 
 class StandAside(NamedTuple):
-    """The decision to write nothing to ZooKeeper. The node keeps running with its peers' last known addresses."""
+    """The decision to write nothing to ZooKeeper, because another cluster uses the same ZooKeeper path.
+
+    The node keeps running with the last known addresses of its peers.
+    """
 
     reason: str
 

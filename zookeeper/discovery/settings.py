@@ -1,7 +1,7 @@
 """Derives a KRaft node's settings from a ZooKeeper-mode broker's settings and from the addresses found in ZooKeeper.
 
-By default, internal topics get one replica for each broker that is running when this node starts, up to three. If the
-node is configured with `KAFKA_CFG_` variables, the default is one replica, as in bitnami/kafka.
+At startup, the node counts the cluster's known brokers. That count, up to three, is the default replication factor of
+internal topics. If the node is configured with `KAFKA_CFG_` variables, the default is one replica, as in bitnami/kafka.
 """
 
 from __future__ import annotations
@@ -143,8 +143,8 @@ def _find_endpoint(endpoints: Sequence[Endpoint], name: str) -> Endpoint | None:
 def _with_inter_broker_listener(broker: OldBroker) -> OldBroker:
     """Returns the broker's settings, with an inter-broker listener added if they have none.
 
-    Settings that name no inter-broker listener normally use the listener PLAINTEXT. If there is no such listener
-    either, this function chooses the listener INTERNAL, or else the first listener.
+    The default inter-broker listener is PLAINTEXT, so nothing is added for a broker that has this listener. For other
+    brokers, this function chooses the listener INTERNAL if it exists, or else the first listener.
     """
     names = [each.listener_name for each in broker.listeners]
     if not names:

@@ -19,12 +19,12 @@ from zookeeper.discovery.roster import Member, Presence, Roster, View, lost_vote
 
 OWN_CHROOT: Final = "give this cluster a chroot of its own: zookeeper.connect=HOST:PORT/NAME"
 UNNAMED_DELAYS: Final = 6
-"""How many times longer than normal a node waits to found a new cluster, if an old voter may still have its disk.
+"""The factor that lengthens the wait before a new cluster is created, if a voter of the old cluster is missing.
 
-Normally a node founds a new cluster once all voters of the old one have come back with empty disks. Suppose that one
-voter is still missing, and a node without an id has appeared with an empty disk. That node may be the missing voter.
-But it may also be an additional node, while the real voter is down and still has its data. The longer wait gives the
-real voter time to appear.
+Normally a node creates a new cluster once all voters of the old cluster have come back with empty disks. Suppose that
+one voter is still missing, and a node without an id has appeared with an empty disk. That node may be the missing
+voter. But it may also be an additional node, while the real voter is down and still has its data. The longer wait gives
+the real voter time to appear.
 """
 
 
@@ -34,7 +34,8 @@ class StartingNode(NamedTuple):
     known: Roster
     """The cluster's id and member list, as stored on this node's disk.
 
-    If the disk is empty, this field describes the cluster that this node would found.
+    If the disk is empty, this field has a new cluster id and no members. The node uses that id if it creates a new
+    cluster.
     """
     first_id: int = 1001
     """The lowest node id that may be assigned automatically."""
@@ -210,10 +211,10 @@ def _with_roster(own: StartingNode, view: View, roster: Roster) -> Decision:
 
 
 def _may_be_unnamed(voters: set[int], roster: Roster, everyone: list[Presence]) -> bool:
-    """Whether the missing `voters` could be among the starting nodes that have no node id yet.
+    """Whether all of `voters` may be running already, although ZooKeeper shows no nodes with their ids.
 
-    A voter without `broker.id` has an automatically assigned id. If the voter restarts with an empty disk, it may no
-    longer know that id.
+    A voter without `broker.id` has an automatically assigned id. After a restart with an empty disk, the voter may no
+    longer know that id. It then appears in ZooKeeper as a node without an id.
     """
     # A node that has just got its id does not show it yet, but the roster has its directory.
     by_directory = {member.directory: each for each, member in roster.members.items()}

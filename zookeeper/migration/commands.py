@@ -58,8 +58,9 @@ class Departure(NamedTuple):
     `barnabas migrate zookeeper` prints this status in place of a migration plan. A new plan could be wrong, because
     ZooKeeper has only the metadata from the time of the migration, and the KRaft nodes may have run since.
 
-    To find running KRaft nodes, the command connects to the old brokers' addresses. It skips the old brokers that are
-    currently registered in ZooKeeper. Any server that responds at a remaining address counts as a KRaft node.
+    The status also says whether the KRaft nodes are running. These nodes take over the old brokers' addresses, so the
+    command connects to each of those addresses. A server that responds counts as a KRaft node. If an old broker is
+    still registered in ZooKeeper, its address is not tried.
     """
 
     since: str

@@ -132,7 +132,8 @@ class ZooKeeper:
                         self._client.retry(self._apply_one, change)
 
     def _is_made(self, changes: Sequence[Change], known: Mapping[str, int]) -> bool:
-        """Applies the changes in one transaction, and returns whether that succeeded.
+        """Tries to make the changes in one ZooKeeper transaction. Returns True if ZooKeeper confirms that they were
+        made.
 
         The transaction fails unless each znode in `known` has the given version. If the response is lost, the result is
         False, although the changes may have been applied.

@@ -90,9 +90,9 @@ def inherit_acl(client: KazooClient, parent: Sequence[ACL]) -> list[ACL]:
     entry as `USER:x` (ZOOKEEPER-1392), and a copy of a masked entry would match nobody. This function restores the
     client's own entry from its password. It leaves out the other masked entries, with a warning.
 
-    The entries that are left out may be the only ones with ADMIN, and then nobody could change the new znode's ACL. So
-    if any entry is left out, each remaining entry with CREATE also gets ADMIN. These users gain no new power, because
-    they could have created the znode themselves, with any ACL.
+    The users that are left out may be the only users with ADMIN. Nobody could then change the new znode's ACL. So if
+    any user is left out, this function gives ADMIN to all remaining users that have CREATE. That gives them no new
+    power, because they could have created the znode themselves, with any ACL.
     """
     logins = (text.partition(":") for scheme, text in client.auth_data if scheme == "digest")
     own = {f"{user}:x": make_digest_acl_credential(user, password) for user, _, password in logins}

@@ -226,9 +226,9 @@ def gone_keys(settings: Mapping[str, str]) -> set[str]:
 
 
 def successors(settings: Mapping[str, str]) -> dict[str, str]:
-    """Returns the KRaft settings that replace some of an old broker's settings.
+    """Converts those settings of an old broker that need a different name or value on a KRaft node.
 
-    A setting needs a replacement if its name or its value is different on a KRaft node.
+    Returns only the converted settings.
     """
     found = {new: settings[old] for old, names in _RENAMED.items() if old in settings for new in names}
     if settings.get(authorizer.CLASS):

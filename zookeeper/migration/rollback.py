@@ -160,9 +160,9 @@ def user_nodes(
 ) -> Iterator[tuple[str, bytes]]:
     """Yields (path, data) for the config znode of each user, client or IP address that has quotas or SCRAM credentials.
 
-    The znodes that already exist are always yielded too. For example, a user's quota may have been deleted after the
-    migration. That user's znode is yielded without the quota, so that the rollback deletes the quota in ZooKeeper as
-    well. Settings that are neither quotas nor credentials stay in the znode.
+    An existing config znode is yielded even if no quotas or credentials are left for it. For example, a user's only
+    quota was deleted after the migration. The user's znode is then yielded without that quota, so that the rollback
+    deletes the quota in ZooKeeper too. Settings other than quotas and credentials stay in the znode.
     """
     configs: dict[str, dict[str, str]] = {}
     for path, _ in entities(tree):

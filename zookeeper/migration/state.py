@@ -42,9 +42,10 @@ def is_claimed(tree: Tree) -> bool:
 
 
 def is_claimed_with(tree: Tree, content: bytes) -> bool:
-    """Whether a migration has written the /controller znode, and the znode's JSON data matches `content`.
+    """Whether a migration has written the /controller znode, and each JSON field of the znode has the same value in
+    `content`.
 
-    A field that is missing from the znode is not compared, because older Barnabas versions wrote fewer fields.
+    `content` may have additional fields, because older Barnabas versions wrote fewer fields to the znode.
     """
     return is_claimed(tree) and read_object(tree, CONTROLLER).items() <= json.loads(content).items()
 

@@ -91,10 +91,10 @@ class GroupFacts(msgspec.Struct, kw_only=True):
     joined: list[str] | None = None
     left: list[str] | None = None
     last_change: MemberChange | UnsetType = UNSET
-    """The last rebalance in which members joined or left.
+    """The most recent change of the group's members: when it happened, and who joined or left.
 
-    Later rebalances may have kept the same members. In a cooperative group, for example, the rebalance that adds a
-    member is followed by a second one that hands over the partitions.
+    This need not be the most recent rebalance, because a rebalance can keep the same members. In a cooperative group,
+    for example, the rebalance that adds a member is followed by a second one that hands over the partitions.
     """
     generations_seen: int = 0
     """The number of the group's rebalances that `__consumer_offsets` shows since `seen_since_ms`."""

@@ -2,7 +2,7 @@
 
 The cluster sees members and committed offsets, but not what an application has read or why it behaves as it does. So
 the sentences state only those facts, and say "unknown" for the rest. `tests/unit/admin/diagnosis/test_group_truth.py`
-checks the sentences against applications whose real progress the test knows.
+runs simulated applications, and compares the sentences with what these applications have really done.
 """
 
 from __future__ import annotations
@@ -27,8 +27,8 @@ LAG_SENTENCES_MAX: Final = 5
 def sentences(facts: GroupFacts, *, is_for_console: bool = False) -> Iterator[str]:
     """Yields the sentences that explain a group's state.
 
-    If `is_for_console` is true, hints on command line options are left out. So are a share group's in-flight records,
-    which the web console shows in a table.
+    With `is_for_console`, the sentences omit hints on command line options. They also omit a share group's in-flight
+    records, which the web console shows in a table.
     """
     members = pluralize(len(facts.members), "member") if facts.members else "no members"
     subject = facts.group if facts.type is UNSET else f"The {facts.type} group {facts.group}"

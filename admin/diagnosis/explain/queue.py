@@ -48,7 +48,10 @@ class InFlightRange(msgspec.Struct, kw_only=True):
 
 
 class LockTimeout(msgspec.Struct, kw_only=True):
-    """The latest case in which a partition's records were still unacknowledged when their share group lock expired."""
+    """Describes the most recent lock timeout in one partition of a share group.
+
+    A lock times out if a member has acquired records, but does not acknowledge them in time.
+    """
 
     ago_ms: int
     records: int
@@ -56,7 +59,10 @@ class LockTimeout(msgspec.Struct, kw_only=True):
     max_records: int
     """How many records the member had asked for, in the fetch whose lock expired."""
     is_strict: bool
-    """Whether the partition's leader now limits each fetch to the number of records that the member asks for."""
+    """Whether the partition's leader currently limits each fetch to the number of records that the member asks for.
+
+    The leader may have turned this limit on after the lock expired.
+    """
     lock_ms: int | None = None
     lock_limit_ms: int | None = None
     """The longest lock duration that the leader allows.

@@ -19,7 +19,10 @@ from protocol.extensions.backup_status import SHARED_DISK_KEY, BackupReason
 URL: Final = "barnabas.backup.url"
 INTERVAL: Final = "barnabas.backup.interval.ms"
 LATE_S: Final = 60.0
-"""How long the backup's next restorable state (a backup point) may be overdue before `doctor` reports it as missing."""
+"""How long a backup may be overdue before `doctor` reports it.
+
+A backup is overdue once its age exceeds the backup interval.
+"""
 UNPROVEN_S: Final = 3 * 3600.0
 """How long a backup may go without a successful verification before `doctor` reports it.
 

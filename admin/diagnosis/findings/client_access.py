@@ -1,4 +1,4 @@
-"""Reports the nodes whose client listener or schema registry applications cannot use."""
+"""Reports each node where applications cannot use the client listener or the schema registry."""
 
 from __future__ import annotations
 

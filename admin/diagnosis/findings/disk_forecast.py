@@ -36,10 +36,10 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def find_undecided(snapshot: Snapshot) -> Iterator[FindingKey]:
-    """Yields the key of the finding "this disk will soon be full" for each log directory that has no forecast yet.
+    """Yields the keys of the DISK_FILLING findings that can be neither confirmed nor ruled out yet.
 
-    After a restart, a broker needs up to a day to forecast its disk usage. Until then, `doctor --watch` must not treat
-    an earlier alert as resolved.
+    After a restart, a broker needs up to a day to forecast its disk usage. This function yields one key for each log
+    directory without a forecast. `doctor --watch` must not treat an earlier alert with such a key as resolved.
     """
     for broker in snapshot.brokers:
         for each in broker.log_dirs:

@@ -106,10 +106,10 @@ def _describe_backlog(backlog: Backlog, snapshot: Snapshot) -> Finding:
 
 
 def find_undecided(snapshot: Snapshot) -> Iterator[FindingKey]:
-    """Yields the keys of the findings about consumer lag for which there is not enough data yet.
+    """Yields the keys of the consumer lag findings that can be neither confirmed nor ruled out yet.
 
-    A group's coordinator judges the lag from samples of the group's offsets. Shortly after it begins sampling, it can
-    miss a problem that still exists. So `doctor --watch` must not treat these findings as resolved.
+    A group's coordinator judges the lag from samples of the group's offsets. While the coordinator has only a few
+    samples, it can miss a problem. So `doctor --watch` must not treat an earlier alert with such a key as resolved.
     """
     yield from ((kinds.GROUP_STUCK, "", each.group) for each in snapshot.backlogs)
     for each in snapshot.lags:

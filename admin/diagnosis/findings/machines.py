@@ -75,7 +75,8 @@ def _count_known(machines: Mapping[int, Machine]) -> int:
 def _find_all_machines(snapshot: Snapshot) -> dict[int, Machine]:
     """Returns the machine of each node, by node id.
 
-    Nodes that are only controllers are left out if no broker's machine is known.
+    The result always covers the brokers. It also covers the quorum's voters if the machine of at least one broker is
+    known.
     """
     hosts = list_hosts(snapshot)
     if snapshot.quorum is not None and _count_known(find_machines(hosts)):

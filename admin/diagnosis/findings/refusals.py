@@ -1,6 +1,6 @@
 """Reports requests and records that the brokers keep refusing or dropping.
 
-Apache Kafka and release 0.4 do not provide this data.
+Only Barnabas brokers newer than release 0.4 report their refusals. Apache Kafka brokers do not.
 """
 
 from __future__ import annotations
@@ -88,8 +88,9 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
 def _has_note(key: RefusalKey) -> bool:
     """Whether a single rejected request of this kind is enough for `doctor` to show a note.
 
-    One request is enough if an ACL denied it, or if a coordinator rejected a group member. The exception is a fenced
-    static member. Fencing is normal when a new instance of an application starts before the old one stops.
+    One request is enough if an ACL denied it, or if a coordinator rejected a group member. However, the fencing of a
+    static member gets no note. Such fencing is normal when a new instance of an application starts before the old
+    instance stops.
     """
     return key.kind is RefusalKind.DENIAL or find_member_cause(key) not in (None, MemberCause.INSTANCE_ID_FENCED)
 

@@ -25,7 +25,9 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def is_store_missing_everywhere(snapshot: Snapshot) -> bool:
-    """Whether all brokers are Barnabas nodes without tiered storage. Brokers with unknown settings are ignored."""
+    """Whether every broker runs Barnabas and has no object store configured for tiered storage. Brokers with unknown
+    settings are ignored.
+    """
     known = [each.configs for each in snapshot.brokers if each.configs]
     return bool(known) and all("metrics.port" in each and STORE_ERROR_KEY not in each for each in known)
 

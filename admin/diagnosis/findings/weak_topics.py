@@ -3,9 +3,9 @@
 A topic is not reported if the operator has accepted its lower durability. Each topic has its own finding. That way,
 `doctor --watch` sends an alert for a newly affected topic even while other topics are already reported.
 
-The nodes may have different defaults, and then the least durable default counts. For example, a newly added node may
-default to three replicas, while the original node still defaults to one. Topics with one replica are then not reported
-until `cluster grow` has run.
+If the nodes have different defaults, topics are compared with the least durable default. For example, the first node of
+a cluster may default to one replica, and a newly added node to three. Topics with one replica are not reported in that
+state. They are reported once `cluster grow` has raised the default.
 """
 
 from __future__ import annotations

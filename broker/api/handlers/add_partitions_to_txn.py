@@ -1,4 +1,4 @@
-"""AddPartitionsToTxn (API key 24), versions 0-5: adds partitions to a transaction before they are written to.
+"""AddPartitionsToTxn (API key 24), versions 0-5: adds partitions to a transaction before a producer writes to them.
 
 Up to version 3, a producer sends the request for one transaction. From version 4, brokers send the request for several
 transactions. A broker either adds a partition on a producer's behalf, or verifies that the partition was added

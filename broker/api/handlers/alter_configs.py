@@ -22,7 +22,8 @@ def handle(request: AlterConfigsRequest, context: RequestContext) -> HandlerResu
 def _check(resource: Resource, context: RequestContext) -> bool:
     """Validates one resource of an AlterConfigs request, or raises ApiError.
 
-    Always returns False. That tells `config_changes.alter` to forward the change to the controller.
+    This is the `handle_locally` callback of `config_changes.alter`. It always returns False, which means that the
+    change must still be forwarded to the controller.
     """
     check_keys([each.name for each in resource.configs])
     check_values([each.name for each in resource.configs if each.value is None])

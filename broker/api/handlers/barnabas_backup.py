@@ -17,8 +17,9 @@ from protocol.errors import ApiError, ErrorCode
 from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse, read_call_tag
 
 CLIENT_CALL_BYTES_MAX: Final = 1 << 16
-"""The maximum size of a ReadSeries call to the private API. A larger call is parsed only if its sender has
-ClusterAction.
+"""The largest call that the private API parses before it checks the sender's ClusterAction permission.
+
+ReadSeries calls do not need that permission, so they must fit within this size.
 """
 
 _Handler = Callable[[NodeServices, bytes], Awaitable[bytes]]

@@ -40,9 +40,11 @@ async def _create_unless_revoked(
     responding.
 
     Revoking a credential removes the user's existing tokens. But the controller may create the new token just after the
-    revocation, and the client must not receive that token. So this function responds only when the new token has
-    appeared in this node's metadata. Metadata changes arrive in order, so an earlier revocation has arrived by then
-    too.
+    revocation, and the client must not receive that token.
+
+    This node may learn of the revocation late. So this function waits until the new token appears in the node's
+    metadata, and checks the credential again. Metadata changes arrive in order, so that check sees any revocation from
+    before the token was created.
     """
     response = await context.ask_controller(request)
     clock = context.node.clock

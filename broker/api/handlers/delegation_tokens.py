@@ -1,10 +1,10 @@
 """Authorization and error responses shared by the delegation token APIs.
 
-Unauthenticated clients, and clients that authenticated with a token, may not use these APIs (KIP-48). The node to which
-the client is connected checks this (`may_ask`).
+A client may not use these APIs if it is unauthenticated, or if it authenticated with a token (KIP-48). The node that
+receives the client's request checks both conditions (`may_ask`).
 
-The controller cannot see the client's connection behind a forwarded request. So it checks only two things about the
-client (`refusal`):
+That node may then forward the request to the controller. The controller cannot see the client's connection, so it
+checks only two things about the client (`refusal`):
 
 - The client did not authenticate with a token.
 - If the client requests a token for another user, it has the CreateTokens permission for that user.

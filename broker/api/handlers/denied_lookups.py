@@ -20,8 +20,9 @@ def assess_denied_lookup(context: RequestContext, resource: ResourceType, names:
     """Marks a denied Metadata or FindCoordinator request as harmless, if the same connection produces or fetches
     records.
 
-    The authorizer has already added entries for `names` to the node's table of refused requests. This function marks
-    those entries. If there are many names, only the first `ROWS_PER_KIND` in sorted order have an entry.
+    `names` are the denied topics or groups. The authorizer has already recorded the denials in the node's table of
+    refused requests, and this function marks those entries. The table's size is limited, so some names may have no
+    entry. At most `ROWS_PER_KIND` names are looked up.
     """
     if not context.connection.uses_records:
         context.connection.watch_for_records()

@@ -58,7 +58,10 @@ def handle(request: DescribeConfigsRequest, context: AnyContext) -> HandlerResul
 
 
 async def _handle_slowly(request: DescribeConfigsRequest, context: AnyContext) -> EncodedResponse:
-    """Describes many resources in time slices, because monitoring tools request all topics every few seconds."""
+    """Describes many resources in time slices, so that other requests are served in between.
+
+    Such large requests are common: monitoring tools ask for all topics every few seconds.
+    """
     response = LongResponse(DescribeConfigsResponse(), context.api_version, context.node.clock)
     for resources in slices(request.resources, RESOURCES_AT_ONCE):
         results = [_result(resource, request, context) for resource in resources]
@@ -147,15 +150,11 @@ def _describe_public(status: Status[Any], request: DescribeConfigsRequest, conte
 
 
 def _is_allowed_alone(resource: Resource, status: Status[Any] | None, context: AnyContext) -> bool:
-    """Whether a sender without the DescribeConfigs permission may read a node status.
+    """Whether the sender may read a node status even without the DescribeConfigs permission.
 
-    A node status is a private DescribeConfigs key that reports the node's state.
-
-    The result is True if all three hold:
-
-    - The request asks for only this status.
-    - The status needs only Describe on the cluster.
-    - The sender has that permission.
+    A node status is a private DescribeConfigs key that reports the node's state. For some statuses, the weaker
+    permission Describe on the cluster is enough. This exception applies only if that status is the only key
+    requested for a specific broker.
     """
     if status is None or status.access is not Access.DESCRIBE or not _is_one_broker(resource):
         return False

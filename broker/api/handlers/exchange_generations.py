@@ -1,6 +1,6 @@
 """Handles the private BarnabasBackup API on a controller listener, where two nodes exchange their generations.
 
-A node's generation is the id of the restore from backup that created the node's data.
+Each restore from a backup has an id. A node's generation is the id of the restore that produced the node's data.
 """
 
 from __future__ import annotations

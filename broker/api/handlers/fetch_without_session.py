@@ -118,9 +118,9 @@ def _read(
 
     `idle` caches the responses for partitions without new records. A partition in that cache is not read.
 
-    If more than `READ_AT_ONCE` partitions need reading, the result is None. Even then, this function reads the first
-    `READ_AT_ONCE` partitions to fill the cache, if there is a cache. The next fetch then has fewer partitions to read,
-    and may stay on the fast path.
+    The fast path reads at most `READ_AT_ONCE` partitions. If more need reading, the fetch needs the general path.
+    Before it returns None, this function still reads `READ_AT_ONCE` partitions to fill the cache, unless `idle` is
+    None. The next fetch then has fewer partitions to read, and may stay on the fast path.
     """
     if idle is None:
         read = read_partitions(asked, params, context) if len(asked) <= READ_AT_ONCE else None

@@ -62,13 +62,13 @@ async def _wait(context: RequestContext) -> InitProducerIdResponse:
 async def _begin_first(
     request: InitProducerIdRequest, context: RequestContext
 ) -> ResultOrFuture[InitProducerIdResponse]:
-    """Handles InitProducerId for a transactional producer when this broker is not ready for it yet.
+    """Waits until this broker can serve transactional producers, and then handles the InitProducerId request.
 
-    First this function waits until the broker's metadata has `__transaction_state`, which may have just been created.
-    Then it waits until the broker has producer ids to hand out.
+    The broker needs two things. Its metadata must have the topic `__transaction_state`, which may have just been
+    created. And it must have producer ids to hand out.
 
-    If the second wait times out, the request continues anyway, because most transactional ids already have a producer
-    id. The request fails only if it needs a new producer id.
+    If the wait for producer ids times out, the request is handled anyway, because most transactional ids already have a
+    producer id. The request then fails only if it needs a new producer id.
     """
     await context.node.auto_topics.until_served([TRANSACTION_STATE_TOPIC], is_known_elsewhere=True)
     try:

@@ -1,4 +1,7 @@
-"""Serves the private keys of DescribeConfigs, which report a node's status (`protocol/extensions/node_status.py`)."""
+"""Answers DescribeConfigs requests for a node's status.
+
+Each status is requested like a setting, under a name that only Barnabas knows (`protocol/extensions/node_status.py`).
+"""
 
 from __future__ import annotations
 
@@ -52,9 +55,8 @@ def has_access(access: Access, context: AnyContext) -> bool:
 def describe_statuses(keys: Sequence[str] | None, context: AnyContext) -> list[Config]:
     """Returns the DescribeConfigs entries of the node statuses that `keys` select. Raises ApiError.
 
-    Before calling this, the DescribeConfigs handler must check that the sender has the DescribeConfigs permission on
-    the cluster. If the request asks for one status and nothing else, the handler may accept that status's own
-    permission (`Status.access`) instead.
+    The caller must first check the sender's permissions on the cluster. Normally the sender needs the DescribeConfigs
+    permission. A request for a single status may need less: `Status.access` says which permission is enough.
     """
     describe = partial(describe_status, context=context, reads_all_kinds=ALL_KINDS_KEY in (keys or ()))
     entries: dict[str, Config] = {}

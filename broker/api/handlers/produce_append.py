@@ -34,7 +34,9 @@ _REFUSED_BY_THE_LOG: Final = frozenset(
         ErrorCode.INVALID_TXN_STATE,
     }
 )
-"""The errors for which a partition's result includes the log start offset, as in Kafka."""
+"""If a batch is rejected with one of these errors, the Produce response also reports the partition's log start offset,
+as in Kafka.
+"""
 _NO_FAILURES: Final = frozenset(
     {
         ErrorCode.NOT_LEADER_OR_FOLLOWER,

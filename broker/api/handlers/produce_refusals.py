@@ -1,6 +1,6 @@
-"""Records oversized and invalid batches in the node's table of refused requests, which is used for diagnostics.
+"""Adds oversized and invalid batches to the node's table of refused requests, which is used for diagnostics.
 
-An oversized batch is not recorded if the producer's client library will split the batch and send it again.
+An oversized batch is left out if the producer's client library will split the batch and send it again.
 """
 
 from __future__ import annotations

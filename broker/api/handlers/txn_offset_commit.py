@@ -75,7 +75,9 @@ def _operation(version: int) -> SupportedOperation:
 
 
 def _replace_later_errors(response: TxnOffsetCommitResponse, version: int) -> None:
-    """Replaces each error code that producers with this request version do not know with an older code."""
+    """Replaces error codes that are too new for this request version. Each is replaced by an older code that the
+    producer knows.
+    """
     known = _KNOWN_ERRORS if version >= LOADING_VERSION else _KNOWN_ERRORS_BEFORE_LOADING
     for topic in response.topics:
         for partition in topic.partitions:

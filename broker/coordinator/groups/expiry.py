@@ -167,8 +167,8 @@ class DeletedTopics:
         `topics` maps the name of each deleted topic to the topic ids that this name has had. Some offsets were stored
         without a topic id. To remove those offsets too, include ZERO_UUID among the ids.
 
-        `end_offset` is a position in the shard's `__consumer_offsets` log. Commits that are stored at or after that
-        position are kept, because they may belong to a recreated topic.
+        `end_offset` is an offset in the group coordinator's own partition of `__consumer_offsets`. Commits that were
+        written there at or after `end_offset` are kept, because they may belong to a recreated topic.
         """
         self._count += 1
         _Removal(self._topic_partition, self._store, self._timers, self._count, topics, end_offset)
@@ -197,7 +197,9 @@ class _Removal:
         self._unseen = store.group_ids()
         """The ids of the groups that have not been checked for offsets in the deleted topics yet."""
         self._again: deque[str] = deque()
-        """The groups to check again, because they had offsets in the deleted topics at their last check."""
+        """The ids of the groups in which the previous scan found offsets of the deleted topics. The next scan checks
+        these groups again.
+        """
         self._start(0)
 
     def _start(self, delay_ms: int) -> None:

@@ -148,8 +148,8 @@ class GroupManager(Protocol):
     def decoded_record_types(self) -> frozenset[int]:
         """The record types whose values `replay` needs.
 
-        Values of other types are not decoded. For a record of another type, `replay` gets the key in place of the
-        value. None cannot be used for this, because it means a tombstone.
+        For all other record types, the value is not decoded. `replay` then gets a placeholder as its `value` argument:
+        the record's key. As usual, `value=None` means that the record is a tombstone.
         """
         ...
 

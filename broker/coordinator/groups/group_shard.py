@@ -149,9 +149,9 @@ class GroupShard:
     def decode(self, key: Buffer, value: Buffer | None) -> CoordinatorRecord:
         """Decodes a record of the log.
 
-        For some record types, replay does not need the value, so only the key is decoded. The result's `value` field
-        cannot be None in that case, because None means a tombstone. So the field is filled with the decoded key, as a
-        placeholder.
+        For some record types, replay needs only the key, and whether the record is a tombstone. The value of such a
+        record is not decoded. The result's `value` is then None for a tombstone, and otherwise a placeholder (the
+        decoded key).
         """
         if len(key) < _INT16.size:
             raise DecodeError(f"{self.topic_partition} holds a record with a key of {len(key)} bytes")
@@ -300,7 +300,7 @@ class GroupShard:
         return self._expiry.find_expiry_ms(place)
 
     def with_members(self) -> list[ClassicGroup | ConsumerGroup | ShareGroup | StreamsGroup]:
-        """Returns the shard's groups of all types, for the node's diagnostic pages."""
+        """Returns the shard's groups of all types. Despite the name, groups that have no members now are included."""
         return [
             *self.classic.groups.values(),
             *self.consumer.groups.values(),

@@ -9,13 +9,14 @@ committed offset, which can skip records. So not every group rebalances. The fir
 1. A cooperative group never rebalances, because its members would keep their positions anyway.
 2. A group that subscribes to a missing topic does not rebalance, because some clients would assign no partitions.
 3. A group of only Java, librdkafka or franz-go consumers corrects its own positions, and normally does not rebalance.
-   The exception is a group that has committed in every partition, but whose committed offsets all lack a leader epoch.
-   The coordinator cannot tell whether such a commit holds a position from before the loss. A rebalance solves that
-   problem, because commits after the rebalance carry a new generation.
 4. A group that has committed in every partition rebalances at once.
 5. Any other group rebalances only if it has provably read lost records: a committed offset is beyond the log's new end.
    Before the rebalance, the coordinator commits the start offset in each empty partition. It also gives the group time
    to commit in the other partitions (uncommitted_partitions.py).
+
+Rule 3 has an exception. Some applications commit offsets without leader epochs. The coordinator then needs a new
+generation to tell commits of old positions from commits of corrected positions. So a group under rule 3 does rebalance
+if it has committed in every partition, and none of its committed offsets has a leader epoch.
 """
 
 from __future__ import annotations
@@ -86,11 +87,11 @@ class LossRebalances:
         return old if old is not None and old.group is self._classic.groups.get(group_id) else None
 
     def is_ending(self, group_id: str, generation: int | None, loss: Loss) -> bool:
-        """Whether a rebalance that was scheduled because of `loss` makes the group's `generation` obsolete.
+        """Whether `generation` precedes a rebalance that the group needs because of `loss`.
 
         `loss` is an event in which a partition's log lost its last records. Suppose that the coordinator schedules the
-        rebalance while the group is in generation 5. The result is then True for generations 0 to 5, both before and
-        after the rebalance.
+        rebalance while the group is in generation 5. The result is then True for generations 0 to 5. It does not matter
+        whether the rebalance has happened yet. The result is False if no such rebalance was scheduled.
 
         If `generation` is None, the group's current generation is checked.
         """

@@ -1,4 +1,4 @@
-"""Records when a group rejects a client because a setting of the client or the broker has to change.
+"""Records a group's rejection of a client, if the fix is to change a setting of the client or the broker.
 
 The rejection goes to the node's log, and to the node's table of refused requests. Errors that clients handle by
 themselves, such as MEMBER_ID_REQUIRED, UNKNOWN_MEMBER_ID and NOT_COORDINATOR, are not recorded.

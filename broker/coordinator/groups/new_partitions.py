@@ -14,8 +14,9 @@ group has committed itself is never replaced, even while it is pending in a tran
 The commits are written in the background. If an OffsetFetch arrives first, the commits for its partitions are written
 immediately, so no member finds them missing. Two cases need special handling:
 
-- The coordinator moves while the topic grows. The new coordinator writes the commits if both hold: it has seen the
-  topic grow (topic_growth.py), and none of the new partitions is assigned to the group yet.
+- The group moves to another coordinator while partitions are being added. The new coordinator must have seen the
+  addition (topic_growth.py) in order to write the commits. It skips a group that is already assigned any of the new
+  partitions.
 - A member learns of a partition from another broker before the coordinator does. The member's OffsetFetch returns 0.
   The commit is written once the coordinator's metadata has the partition.
 """
@@ -96,11 +97,11 @@ class NewPartitionCommits:
     def finish_loading(self) -> Iterator[None]:
         """Schedules commits of offset 0 in recently added partitions, in case the previous coordinator missed them.
 
-        This runs after the shard is loaded. The commits are meant for groups that were already running when the
-        partitions were added. For a group that started later, `auto.offset.reset` should decide where to begin.
+        This runs after the shard is loaded. Only groups that were running before the partitions were added should get
+        these commits. Groups that started later should follow `auto.offset.reset`.
 
-        If a group's assignment already includes one of the new partitions, the group may have started later. So that
-        group gets no commits in these partitions.
+        A group that started later would have been assigned the new partitions from its start. So this method skips any
+        group that is already assigned one of the new partitions.
         """
         by_topic = _index_by_topic(self._growth.list_recent())
         for group_id in list(self._store.committed.by_group) if by_topic else ():
@@ -164,10 +165,10 @@ class NewPartitionCommits:
     # ---- writing
 
     def _list_due(self, group_id: str) -> list[AddedPartitions]:
-        """Returns the newly added partitions that are scheduled for a commit of offset 0 on the group's behalf.
+        """Returns the newly added partitions in which the group may still need a commit of offset 0.
 
-        Some of these partitions may already have a committed offset. A topic is left out if it has been deleted, or if
-        the group no longer has offsets in it.
+        The group may already have an offset in some of these partitions. The result leaves out deleted topics, and
+        topics in which the group no longer has any offsets.
         """
         return [
             added

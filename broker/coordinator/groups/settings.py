@@ -82,7 +82,10 @@ class GroupSettings(msgspec.Struct, frozen=True, kw_only=True):
     streams_group_size_max: int = 2**31 - 1
     new_member_join_timeout_ms: int = 5 * _MS_PER_MINUTE  # Kafka has no key for this either.
     commits_new_partitions: Callable[[], bool] = lambda: True
-    """Whether to commit offset 0 in a newly added partition, for the running groups that read its topic."""
+    """Whether running groups automatically get a committed offset of 0 in each partition that is added to their topics.
+
+    Without that offset, consumers may skip the new partition's first records (new_partitions.py).
+    """
     offset_metadata_length_max: int = 4096
     offsets_retention_ms: int = 7 * 24 * 60 * _MS_PER_MINUTE
     offsets_retention_check_interval_ms: int = 600_000

@@ -5,17 +5,17 @@ OffsetCommit has no topic id, so the commit does not say which of the two topics
 offset, and the group skips the first 100 records of the new topic.
 
 Members fetch their starting offsets when a generation (or epoch) of their group begins. Suppose that a subscribed topic
-is deleted during a generation. Whatever that generation then commits under the topic's name is *stale*. The coordinator
-does three things:
+is deleted during a generation. From then on, every offset that this generation commits under the topic's name is
+*stale*. The coordinator does three things:
 
-1. It replaces a stale offset with 0, or with the group's offset in the new topic if there is one. If it stored nothing,
-   a member with `auto.offset.reset=latest` would skip records at its next rebalance.
+1. It replaces a stale offset with 0, or with the group's offset in the new topic if there is one. Just dropping the
+   commit would not be enough: a member with `auto.offset.reset=latest` would skip records at its next rebalance.
 2. It ends the generation with a rebalance, once all the deleted topics exist again. It must wait for that, because
    kafka-go and Sarama cannot complete a rebalance while a subscribed topic is missing. They would stop reading their
    other topics too.
 3. It answers OffsetFetch with 0 if the group has no offset in the new topic. This covers a member that did not commit
-   before the rebalance. Only the first generation that reads the new topic gets this answer. The 0 is not stored,
-   because a group that never commits would then return to 0 at every restart.
+   before the rebalance. Only the first generation that reads the new topic gets this answer. Unlike in step 1, the 0 is
+   not stored. With a stored 0, a group that never commits would return to offset 0 at every restart.
 
 Current versions of Java, librdkafka and franz-go find the start of the new topic by themselves. For a group of such
 clients, the coordinator may skip the rebalance of step 2, so that the group keeps its positions in other topics.
@@ -89,8 +89,11 @@ class _Deletions:
     has_commits: bool = False
     """Whether the group is known to commit offsets.
 
-    True if the group had any committed offset when the topic was deleted. A later commit by a member from before the
-    deletion also sets this, unless the group is skipping its rebalance (`_keeps_positions`).
+    This is set to True in two cases:
+
+    - The group has any committed offset when the topic is deleted.
+    - A member sends a stale commit after the deletion. This case does not apply while the group is skipping its
+      rebalance (`_keeps_positions`).
     """
     has_new_partitions: bool = False
     """Whether a recreated topic has partitions that the group's assignment lacks.
@@ -199,14 +202,14 @@ class StaleCommits:
         return not self._keeps_positions(group, stale)
 
     def _keeps_positions(self, group: Group | None, stale: set[str]) -> bool:
-        """Whether a group should skip the rebalance that normally follows when its topics are deleted and recreated.
+        """Whether a group should skip the usual rebalance after some of its topics have been deleted and recreated.
 
         The rebalance is skipped if all of these are true:
 
         - The members find the start of the recreated topics (`stale`) by themselves.
         - The group also reads other topics, and has no committed offsets. A rebalance would reset its positions in
           those topics to `auto.offset.reset`.
-        - The recreated topics have no more partitions than the group is already assigned.
+        - The group's current assignment includes every partition of the recreated topics.
         """
         if not stale or not isinstance(group, ClassicGroup):
             return False
@@ -227,10 +230,10 @@ class StaleCommits:
         After a topic is deleted and recreated, a member may be in the middle of an offset reset (`auto.offset.reset`).
         So the new topic's partitions are withheld briefly, to let the reset finish.
 
-        A partition without a committed offset is not withheld. The group may start reading such a partition at its end,
-        and would then skip the records that arrived during the wait.
+        Only partitions with a committed offset are withheld. In any other partition, the group may start reading at the
+        log end. A delay there would make the group miss the records that arrive in the meantime.
 
-        `ClassicRebalancer.reload_offsets` does the same for classic groups.
+        `ClassicRebalancer.reload_offsets` adds a similar delay for classic groups.
         """
         image = self._topics.image
         waits = {name: end for name, end in group.resetting_until_ms.items() if 0 < end - now_ms <= RESET_WAIT_MS}

@@ -16,8 +16,9 @@ from broker.metadata.image import TopicsImage
 from protocol.ids import Uuid
 
 RECENT_S: Final = 900.0
-"""How long this broker remembers that partitions were added to a topic. It needs this knowledge for groups whose
-coordinator it becomes later.
+"""How long this broker remembers that partitions were added to a topic.
+
+The broker may later become the coordinator of a group that reads the topic. It must then know which partitions are new.
 """
 RECENT_MAX: Final = 10_000
 

@@ -25,9 +25,9 @@ from protocol.ids import TopicPartition, Uuid
 COMMIT_WAIT_MAX_MS: Final = 30_000
 """The maximum time for which the coordinator delays a rebalance so that the members can commit offsets.
 
-Members may need a whole session timeout to reconnect. So the coordinator waits up to the longest session timeout in the
-group, but never longer than this limit. Waiting has a cost: records that the members read in the meantime are read
-again after the rebalance.
+Members may need a whole session timeout to reconnect. So the delay can last as long as the longest session timeout in
+the group. The delay is limited because the members keep consuming during it, and will read the same records again after
+the rebalance.
 """
 OFFSETS_PER_CHECK_MAX: Final = 1000
 """The maximum number of empty partitions whose start offsets are committed at once. The commits are written as a single
@@ -80,10 +80,11 @@ class UncommittedPartitions:
     def commit_empty(
         self, group_id: str, lookup: EmptyLookup, missing: dict[TopicPartition, Uuid], now_ms: int
     ) -> list[CoordinatorRecord]:
-        """Returns the records that commit the start offset in each empty partition of `missing`.
+        """Returns offset commit records for the group's empty partitions. Each record commits a partition's start
+        offset.
 
-        `missing` has the group's partitions without a committed offset. `lookup` says which of them are empty, and must
-        have finished.
+        `missing` has the group's partitions without a committed offset, and only these are considered. `lookup` is a
+        finished query that says which partitions are empty.
 
         An empty partition has only one possible position, so this commit is right for any `auto.offset.reset`. In a
         partition with records, the coordinator cannot know the member's position.

@@ -29,8 +29,9 @@ from protocol.schema import Message
 class _MessageFormat(NamedTuple):
     api_key: int
     name: str
-    """The name prefix of the API's per-topic classes. For example, "ReadState" stands for `ReadStateData` in requests
-    and `ReadStateResult` in responses.
+    """The common prefix of two class names: those of a topic's entry in the request and in the response.
+
+    For example, "ReadState" gives `ReadStateData` for the request and `ReadStateResult` for the response.
     """
     response_fields: tuple[str, ...] = ()
     """The numeric fields of `StateResult` that the API's response carries."""

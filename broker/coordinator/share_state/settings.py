@@ -15,10 +15,11 @@ class ShareStateSettings(NamedTuple):
     load_buffer_bytes: int = 5 * 1024 * 1024
     compression: int = 0
     records_between_prunings: int = 50_000
-    """The number of new records in a `__share_group_state` partition after which its obsolete records are deleted,
-    without waiting for the periodic pruning.
+    """How many new records in a `__share_group_state` partition trigger an early pruning. A shard with many share
+    partitions uses a higher number.
 
-    This keeps loading fast, because a load replays the whole log. Kafka has no such limit.
+    Pruning deletes the partition's obsolete records, and otherwise runs only periodically. Early pruning keeps loading
+    fast, because a load replays the whole log. Kafka has no such limit.
     """
 
     @classmethod

@@ -1,4 +1,7 @@
-"""One partition of `__share_group_state` as a state machine: the share partitions whose keys hash to it.
+"""The state machine for one partition of `__share_group_state`.
+
+Each share partition is assigned to one partition of that topic, by the hash of its key. The state machine holds the
+state of the share partitions that are assigned to it.
 
 Counterpart: ShareCoordinatorShard.
 """
@@ -52,12 +55,13 @@ _DELETE: Final = ("share-delete-records",)
 class LogPruner:
     """Keeps a shard's partition of `__share_group_state` short, by deleting its obsolete records.
 
-    The topic is not compacted, because a share partition's state is its last snapshot plus all later updates. Instead,
-    the log is deleted up to the oldest snapshot that is still needed. A snapshot that is never replaced would block the
-    deletion forever. This class prevents that in two cases:
+    A share partition's state consists of its last snapshot and all later updates. Compaction would remove some of those
+    updates, so the topic is not compacted. This class deletes the log up to the oldest snapshot that is still needed.
 
-    - A share partition without traffic gets a new snapshot periodically.
-    - A share partition of a deleted topic gets a tombstone.
+    A snapshot that is never replaced would block the deletion forever. So this class also writes two kinds of records:
+
+    - A periodic new snapshot for each share partition without traffic.
+    - A tombstone for each share partition of a deleted topic.
 
     Counterparts: ShareCoordinatorOffsetsManager, snapshotColdPartitions and maybeCleanupShareState of the shard.
     """

@@ -2,12 +2,12 @@
 `rules.py` first.
 
     messages.py     the call between brokers
-    rules.py        pure: which offsets may be compared, what counts as proof, and when a difference ends
+    rules.py        pure: which offsets may be compared, what counts as proof, and when a difference is gone
     search.py       pure: narrows ranges with different digests down to an offset
     responder.py    reads the local replicas, for this broker and for others
     exchange.py     runs searches with another broker, many in each call
     scrub_pass.py   compares the logs that a pass of the scrubber has read
-    differences.py  stores the differences, checks them again, and compares the rest of a log to resolve them
+    differences.py  stores and rechecks each difference; once its records match, compares the rest of the log
     service.py      answers other brokers, and compares followers that have rejoined their leader
 
 A *digest* is a checksum of the records in a range of offsets. The scrubber computes digests from the reads that it does

@@ -4,13 +4,14 @@ is checked again until it is resolved.
 Only one offset is stored per partition, although later offsets may differ too. So a difference is resolved in two
 steps:
 
-1. The records at the stored offset match again. The difference is now called *ending*.
+1. The records at the stored offset match again. From then on, `Difference.is_ending` is True.
 2. The rest of the log is compared with every other replica, and matches too. This step waits for replicas that are down
    or out of sync.
 
-A record that cannot be read does not count as a match. So a difference stays unresolved while a broker with one of the
-differing records is down. It also stays unresolved while retention has removed the offset from some replicas, but not
-from all.
+A record that cannot be read does not count as a match. So a difference stays unresolved in these cases:
+
+- A broker with one of the differing records is down.
+- Retention has removed the record from one replica, but another replica still has its differing record.
 """
 
 from __future__ import annotations
@@ -81,14 +82,12 @@ class Differences:
         self._reports: dict[Replica, _Report] = {}
         """Other brokers' reports of differing records, for offsets that this broker has only in tiered storage.
 
-        For example, the logs of brokers 1 and 2 differ from offset 100 on. This broker no longer has offset 100 on its
-        disk, so it cannot compare that record. But its log cannot agree with both of those logs, so the difference
-        affects this broker's replica too.
+        For example, brokers 1 and 2 report that their records at offset 100 differ. This broker no longer has offset
+        100 on its disk, and cannot compare its own record. But that record must differ from at least one of the two
+        reported records. So this broker treats its own replica as differing too.
         """
         self._checked_epochs: dict[str, int] = {}
-        """By partition name, the partition epoch at the time when the difference between that partition's replicas was
-        last checked.
-        """
+        """Maps a partition's name to its partition epoch at the last check of its stored difference."""
         self._searched_s: dict[str, float] = {}
         """By partition name, when `search_some` last continued comparing that partition's replicas."""
         self._lock = asyncio.Lock()
@@ -111,8 +110,8 @@ class Differences:
     def list_known_or_suspected(self, name: TopicPartition, topic_id: Uuid) -> list[int]:
         """Returns the offsets at which a log differs or may differ from other replicas.
 
-        After two replicas match again at one offset, the rest of their logs is still compared. While that comparison is
-        unfinished, the list includes the offset that it has reached.
+        When two replicas match again at the offset where they differed, their later records still have to be compared.
+        Until that comparison ends, the list also includes the next offset to compare.
         """
         known, replica = self._stored.get(str(name)), self._manager.find_by_id(topic_id, name.partition)
         offsets = [self._suspects[replica]] if replica in self._suspects else []
@@ -129,13 +128,13 @@ class Differences:
                 self._reports[replica] = _Report(offset, self._manager.clock.monotonic() + REPORT_VALID_S)
 
     def mark_removed_records(self, queries: Sequence[Query], results: Sequence[Result]) -> list[Result]:
-        """Returns a copy of `results` in which some answers are replaced with `RemovedRecord`. `results` has this
-        broker's answer to each of the `queries`.
+        """Returns a copy of `results` that marks the differing records which this broker has since removed.
 
-        An answer is replaced if both hold:
+        `results` lists this broker's answers to `queries`, in the same order. An answer becomes `RemovedRecord` under
+        two conditions:
 
-        - This broker's record at the queried offset was known to differ from another replica's.
-        - Retention or compaction has since removed that record.
+        - This broker's record at the queried offset was known to differ from another replica's record.
+        - Retention or compaction has since removed this broker's record.
         """
         find = self._manager.find_by_id
         return [
@@ -170,12 +169,13 @@ class Differences:
         history.choices = choices
 
     async def add(self, proofs: Proofs) -> None:
-        """Stores newly proven differences between this broker's replicas and another broker's. It then asks all
-        replicas of those partitions for their records at the differing offset, to learn which replica has which
-        version.
+        """Stores newly proven differences between this broker's replicas and other brokers' replicas.
 
-        Only one difference is stored per partition. A new difference does not replace a stored one, because the stored
-        one may involve a broker that is unreachable now.
+        For a limited number of the new differences, this method also reads the differing record from every replica.
+        That shows which replicas agree with each other.
+
+        Only one difference is stored per partition. A stored difference is kept for as long as its records differ,
+        because it may involve a broker that is unreachable now.
         """
         if not proofs:
             return
@@ -374,8 +374,8 @@ class Differences:
 def _find_rest(replica: Replica, ending: Difference, broker_id: int) -> range:
     """Returns the offsets of this replica that must still be compared with the replica on broker `broker_id`.
 
-    The replicas used to have different records at one offset, and now match at that offset. The argument `ending`
-    describes this difference, which is resolved once the rest of the log matches too.
+    The two replicas once had different records at some offset, and now match there. `ending` is the stored `Difference`
+    for that offset. The difference is resolved only when the later records match too.
 
     The range is empty if the comparison with that broker is complete. It is also empty if that broker was not yet a
     replica when the comparison began.

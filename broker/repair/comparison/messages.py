@@ -50,8 +50,8 @@ class CompareReplicas(msgspec.Struct, frozen=True, tag=True, omit_defaults=True)
     """The rate in bytes per second of the caller's scrub, if a user requested that scrub. None for a scheduled scrub.
 
     One command may start scrubs on all brokers, with the same rate. If the receiver is running a scrub with this rate,
-    it assumes that both scrubs come from the same command. The caller should then get fresh digests. So the receiver
-    answers `TryLater` until its own scrub has computed them.
+    it assumes that both scrubs come from the same command. The receiver then does not return digests from an earlier
+    scrub. It answers `TryLater` until its running scrub has computed new digests.
     """
 
 
@@ -73,8 +73,10 @@ TEMPORARY_OMISSIONS: Final = frozenset({Omission.UNREACHABLE, Omission.NOT_IN_SY
 
 
 class NotInSync(msgspec.Struct, frozen=True, array_like=True, tag="not in sync", gc=False):
-    """The answer to a comparison query if the replica cannot be compared. The replica either does not exist, is in
-    another leader epoch, or may still be truncated.
+    """The answer to a comparison query if the replica cannot be compared.
+
+    Either the replica does not exist, or it is in another leader epoch, or it might have to truncate its log to match
+    the leader's log. A read that overlaps with a truncation gets this answer too.
     """
 
 

@@ -1,7 +1,8 @@
-"""Reads this broker's replicas for a comparison, and keeps the digests of the scrubber's last pass.
+"""Reads this broker's replicas, so that they can be compared with the replicas on other brokers.
 
-The digests are kept only in memory, and take about 8 bytes for each offset range. A stale digest can cause a needless
-read, but never a false report.
+This module also keeps the *digests* that the scrubber computed when it last read each log. A digest is a checksum of
+the records in an offset range. The digests are kept only in memory, and take about 8 bytes each. A stale digest can
+cause a needless read, but never a false report of a difference.
 """
 
 from __future__ import annotations
@@ -30,10 +31,10 @@ from storage.damage.range_reader import RangeDigest, RangeRecords, read_digest, 
 from storage.log import Log
 
 RANGE_BYTES: Final = 4 << 20
-"""The most bytes that a broker reads from its log to answer another broker's comparison query.
+"""The size limit for reading the local log to answer one comparison query from another broker.
 
-The asking broker then reads the same offsets from its own log. The records may take more space in that log, so the
-asking broker may read up to four times `RANGE_BYTES`.
+The asking broker has a limit four times as high for reading the same offsets from its own log. The same records may
+take more space there.
 """
 CALL_BYTES: Final = 16 << 20
 """The most bytes that a broker reads to answer one comparison call, which can hold many queries. The remaining queries

@@ -42,12 +42,14 @@ class DigestComparison(NamedTuple):
 def find_comparable_end(replica: ReplicaFacts, leader_epoch: int, committed_end: int) -> int | None:
     """Returns the offset up to which a replica must have the same records as the leader of `leader_epoch`.
 
+    `committed_end` is the high watermark that the caller knows. It can be above the replica's own high watermark,
+    because a follower learns the high watermark late.
+
     The first case that applies gives the result:
 
     1. The replica is in another leader epoch: None.
-    2. The replica is the leader, or has fetched from the leader without diverging: the end of its committed records. A
-       follower learns the high watermark late, so the caller passes the high watermark that it knows as
-       `committed_end`. The higher of the two values counts.
+    2. The replica is the leader, or has fetched from the leader without diverging: the higher of the two high
+       watermarks, but at most the replica's log end offset.
     3. The replica is in the ISR: its own high watermark.
     4. The replica is outside the ISR: None.
 
@@ -64,8 +66,11 @@ def find_comparable_end(replica: ReplicaFacts, leader_epoch: int, committed_end:
 def compare_digests(
     own: LogDigests, sizes: Sequence[int], other: LogDigests | None, offsets: range
 ) -> DigestComparison:
-    """Compares two replicas' digests over `offsets`, and returns which ranges are equal, different or not comparable.
-    Only ranges whose boundaries both sets of digests share can be compared.
+    """Compares two replicas' digests over `offsets`, and returns what is equal, different or not comparable.
+
+    Each replica has divided its log into offset ranges, with one digest per range. The replicas may have divided their
+    logs at different offsets. So a part of the log can be compared only if both replicas have a range boundary at its
+    start and at its end.
 
     `own` must cover all of `offsets`. `sizes` has the size in bytes of each range in `own`.
     """
@@ -108,9 +113,10 @@ def update_hashes(
 
     - If a broker now has a different record, its hash is replaced.
     - If a broker has no record at the offset, or is no longer in `replicas`, its hash is dropped.
+    - If a broker answers `RemovedRecord`, its hash is kept. That answer means that retention or compaction has removed
+      the broker's record.
 
-    A broker may instead answer `RemovedRecord`: retention or compaction has removed its record. Its hash is then kept,
-    but only while some other broker with a hash has not given that answer. After that, the result is empty.
+    If all brokers with a remaining hash answer `RemovedRecord`, the result is empty.
     """
     hashes = dict(known)
     for broker_id, result in results.items():
@@ -126,11 +132,13 @@ def update_hashes(
 
 def mark_removed(result: Result, offset: int, own_difference: int | None) -> Result:
     """Returns `RemovedRecord` if retention or compaction has removed a record that differed between replicas. Otherwise
-    returns `result`, which is the result of reading this replica at `offset`.
+    returns `result` unchanged.
 
-    A missing record alone does not prove a removal. The replica may never have had the record, for example if its log
-    was freshly copied. So `offset` must also equal `own_difference`, the offset at which this replica was earlier found
-    to have a differing record. `own_difference` is None if there is no such offset.
+    `result` comes from reading this replica at `offset`. `own_difference` is the offset at which an earlier comparison
+    found a differing record in this replica, or None.
+
+    A missing record counts as removed only if `offset` equals `own_difference`. At any other offset, the replica may
+    never have had the record. For example, its log may be a fresh copy.
     """
     is_truncated = isinstance(result, Bounds) and offset >= result.log_end_offset
     is_removed = offset == own_difference and _lacks_offset(result, offset) and not is_truncated

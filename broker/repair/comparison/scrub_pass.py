@@ -1,8 +1,9 @@
 """Compares this broker's logs with the other in-sync replicas during a scrub.
 
-A scrub reads a broker's logs, and computes digests (checksums of offset ranges). Two brokers compare their digests, so
-equal logs need not be read again. The other broker may lack digests for some ranges. What happens then depends on how
-the local scrub was started:
+A scrub reads a broker's logs, and computes digests (checksums of offset ranges). This broker then compares its digests
+with those from another broker's scrub. Where the digests match, the comparison needs no further disk reads.
+
+The other broker may lack digests for some ranges. What happens then depends on how the local scrub was started:
 
 - By a user's command: the command has also started a scrub on the other broker, and this broker waits for that scrub.
   If digests are still missing afterwards, both brokers read those ranges and compare them.
@@ -48,9 +49,9 @@ SMALL_END_SHARE: Final = 1 / 12
 START_SPREAD_S: Final = 2.0
 """The tolerated difference between the start times of scrubs that one command has requested on several brokers.
 
-A requested scrub compares its digests (checksums) only with fresh digests from other brokers. But another broker may
-have started a little earlier. So digests still count as fresh if they were computed up to this long before the local
-scrub started.
+A requested scrub compares its digests (checksums) only with fresh digests from other brokers. But another broker's
+scrub may have started a little earlier. So a digest counts as fresh unless it predates the local scrub by more than
+this many seconds.
 """
 WAIT_MAX_S: Final = 600.0
 POLL_S: Final = 0.02
@@ -119,8 +120,10 @@ class PassComparison:
         return len(self._waiting) >= QUERIES_MAX or self._waiting_bytes >= BATCH_BYTES
 
     def begin_log(self, replica: Replica, offset: int) -> ScrubbedLog | None:
-        """Starts collecting the digests of a log that the scrubber reads from `offset` on. Returns None if the log has
-        no committed records there, or no other replica.
+        """Starts collecting the digests (checksums of offset ranges) of one log. The scrubber will begin reading that
+        log at `offset`.
+
+        Returns None if the partition has no other replica, or if the log has no committed records at or after `offset`.
         """
         log = replica.log
         start_offset = max(offset, log.local_start_offset)

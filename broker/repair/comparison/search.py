@@ -1,8 +1,9 @@
-"""Searches offset ranges of a log for the first offset at which two replicas have different records. Pure:
-`exchange.py` does the reading.
+"""Searches offset ranges of a log for the first offset at which two replicas have different records.
 
-Both brokers read a range again, and compute its digest. A range with different digests is halved until it is small, and
-then compared record by record.
+Each of the two brokers reads the same offset range from its replica, and computes a digest. If the digests differ, the
+search halves the range and compares each half. A small range is compared record by record.
+
+This module does no I/O: `exchange.py` does the reading.
 """
 
 from __future__ import annotations
@@ -56,9 +57,11 @@ class Search:
     def find_next_offset(self, wanted: range, searched_end: int) -> int | None:
         """Returns the offset at which the next search must start, or None if all offsets in `wanted` are done.
 
-        Two replicas are compared over the range `wanted`. A long range is divided among several searches, and this
-        search's part ends at `searched_end`. If this search has found a record that differs between the replicas, the
-        result is that record's offset.
+        `wanted` is the whole offset range in which two replicas must be compared. The comparison may take several
+        searches. The current search was asked to cover only the offsets below `searched_end`.
+
+        The next search normally starts where the current search stopped. But if a differing record was found, the next
+        search starts at that record.
         """
         if self.proof is not None:
             return self.proof.offset
@@ -78,8 +81,9 @@ class Search:
     def take(self, own: Result, other: Result) -> None:
         """Advances the search for a record that differs between two replicas.
 
-        Both brokers have read the offset range that the search asked for (`next_read`). `own` is this broker's result,
-        and `other` is the other broker's. The range in `own` must not end later than the range in `other`.
+        `own` and `other` are the results of `next_read` on this broker and on the other broker. Either read may have
+        stopped before the end of the requested range. The caller must ensure that `own` does not extend beyond the end
+        of `other`.
         """
         if isinstance(own, TryLater) or isinstance(other, TryLater):
             return

@@ -1,16 +1,16 @@
 """Computes the cleanable range of a log, and whether compaction is due. Pure.
 
-A pass rewrites all segments before the first of these:
+A compaction pass rewrites segments from the start of the log. It stops before the first segment that is one of these:
 
 - the active segment;
 - the segment with the last stable offset, which is never above the high watermark;
 - a segment that has not been synced yet, because recovery may still truncate it;
 - a segment that is too young for min.compaction.lag.ms.
 
-Records from the first dirty offset on are not compacted yet. A pass is due if these records are a large enough share
-(min.cleanable.dirty.ratio), or if some have waited for longer than max.compaction.lag.ms. The log cleaner also starts a
-pass when the tombstones of the compacted part have expired. Kafka's counterpart: LogCleanerManager.cleanableOffsets,
-LogToClean.
+The first dirty offset is where the uncompacted records begin. A pass is due if the uncompacted records are a large
+enough share (min.cleanable.dirty.ratio). It is also due if some of them have waited for longer than
+max.compaction.lag.ms. The log cleaner also starts a pass when the tombstones of the compacted part have expired.
+Kafka's counterpart: LogCleanerManager.cleanableOffsets, LogToClean.
 """
 
 from __future__ import annotations

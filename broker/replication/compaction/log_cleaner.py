@@ -296,8 +296,10 @@ class LogCleaner:
 
     @property
     def dead_compactors(self) -> int:
-        """The number of logs whose last compaction pass failed because the compactor process died. If the cleaner
-        cannot start a compactor process at all, that counts as one more.
+        """The number of current failures in which a compactor process died or could not start.
+
+        Each log counts once if the compactor died during the log's last pass. A failure to start a compactor adds 1 to
+        the total.
         """
         failures = [*self._failures.values(), *([] if self._compactor_failure is None else [self._compactor_failure])]
         return sum(failure.has_ended_compactor for failure in failures)

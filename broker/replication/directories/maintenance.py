@@ -1,9 +1,9 @@
 """Periodic log maintenance: checkpoints, retention, time-based flushes, ISR shrinking, producer expiry and file
 removal.
 
-Each is a job for `broker.environment.periodic`. The jobs go through all replicas in slices, leave disk access to
-executors, and change a log only on the event loop, which owns it. Counterpart: the scheduled tasks of LogManager and
-ReplicaManager.
+Each task is a job for `broker.environment.periodic`. A job handles a limited number of replicas per event loop
+iteration, and leaves disk access to executors. The event loop owns the logs, so a job changes a log only on the event
+loop. Counterpart: the scheduled tasks of LogManager and ReplicaManager.
 """
 
 from __future__ import annotations
@@ -30,8 +30,10 @@ CHECKPOINT_SLICE: Final = 128
 SCAN_SLICE: Final = 1024
 """How many replicas a maintenance job processes per event loop iteration, if it only reads a few values from each."""
 UNSYNCED_BYTES_MAX: Final = 64 << 20
-"""The most unsynced bytes that may remain in a log directory after each periodic sync (`SYNC_INTERVAL_S`). This keeps
-crash recovery short. Recovery cannot know whether unsynced bytes have reached the disk, so it writes them all again.
+"""The periodic sync (`SYNC_INTERVAL_S`) reduces a log directory's unsynced data to at most this many bytes.
+
+The limit keeps crash recovery short. Recovery has to rewrite all unsynced data, because that data may not have reached
+the disk.
 """
 SYNC_INTERVAL_S: Final = 60.0
 """The interval between periodic syncs of the logs with the most unsynced bytes. Linux writes pages back after 30
@@ -42,7 +44,7 @@ REMOVAL_CHECK_S: Final = 5.0
 FULL_DISK_CHECK_S: Final = 1.0
 REMOVAL_LANE: Final = "removals"
 DELETED_AT_ONCE: Final = 64
-"""The number of old segments that retention renames for deletion in one log, per event loop iteration."""
+"""Retention deletes at most this many segments of a log before it lets the event loop run other work."""
 
 
 class LogMaintenance:
@@ -139,8 +141,9 @@ class LogMaintenance:
     async def flush_largest(self) -> None:
         """Syncs the logs with the most unsynced bytes, until each directory is within `UNSYNCED_BYTES_MAX`.
 
-        It also syncs the logs that were recovered after a crash and have not been synced since. Their data may exist
-        only in the page cache, so it must be written and verified before the cache evicts it (`storage/rewrite.py`).
+        Logs that were recovered after a crash get their first sync here too, whatever their size. The page cache may
+        hold the only copy of the recovered data, and may evict that copy. The sync checks that the data has reached the
+        disk (`storage/rewrite.py`).
         """
         unsynced: dict[str, dict[Replica, int]] = {}
         for path, replicas in self._by_directory():

@@ -30,18 +30,18 @@ SLOW_FOR_FACTOR: Final = 10
 SLOW_FOR_S: Final = 5.0
 """The longest time that a log directory counts as slow after its last slow write.
 
-A slow write marks its directory as slow for SLOW_FOR_FACTOR times the write's duration: 0.3 s for a write of 30 ms.
-Each further slow write extends the mark in the same way, to at most SLOW_FOR_S from now.
+Each slow write adds SLOW_FOR_FACTOR times its own duration to the directory's slow period. For example, a write of
+30 ms adds 0.3 s. The remaining period never exceeds SLOW_FOR_S.
 
-While a directory is marked, its writes run on a thread. There, a small write takes three times as much CPU time as on
-the event loop, so the mark should end soon.
+During the slow period, the directory's writes run on a thread. There, a small write takes three times as much CPU time
+as on the event loop, so the period should be short.
 """
 WAITS_SAMPLE_S: Final = 0.001
 """How long the event loop caches its thread's wait counters (`ThreadWaits`).
 
-The counters are compared before and after a write, to learn whether the write waited for the disk or for a CPU. Reading
-the counters takes longer than a small write, so the values from before a write may come from the cache. That adds an
-error of at most `WAITS_SAMPLE_S` to the measured wait.
+Comparing the counters before and after a write shows whether the write waited for the disk or for a CPU. But reading
+the counters takes longer than a small write. So the loop does not read them before every write, and reuses a recent
+reading instead. That adds an error of at most `WAITS_SAMPLE_S` to the measured wait.
 """
 STRETCH_S: Final = 0.005
 """The longest time that a slow log directory's thread works on its queue before it reports the results to the event
@@ -193,7 +193,8 @@ class DirectoryThread:
         Returns two values:
 
         - the results of the items that ran;
-        - the duration in seconds of the last item that was slow because of the disk, or 0 if no item was.
+        - the duration in seconds of the last slow item, or 0 if there was none. An item counts as slow only if it
+          waited for the disk.
         """
         outcomes: list[WorkResult] = []
         slow_s = 0.0

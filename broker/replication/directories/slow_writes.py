@@ -231,11 +231,11 @@ class WriteQueue:
         self._start_next()
 
     def _fail(self, write: _Write, error: Exception) -> None:
-        """Rejects a write, and records the rejection so that the producer's later batches cannot overtake it
-        (`rejected_batches.py`).
+        """Fails a queued write with `error`, and tells the replica that the batch was rejected.
 
-        The code that awaits the write's future would record the rejection too late. Before that code runs, the
-        producer's next queued batch could already have been written.
+        The replica then prevents the producer's later batches from overtaking the rejected batch
+        (`rejected_batches.py`). The replica must be told here, and not by the code that awaits `write.future`. By the
+        time that code runs, the producer's next queued batch may already have been written.
         """
         code = error.code if isinstance(error, ApiError) else ErrorCode.KAFKA_STORAGE_ERROR
         self._replica.refused(write.batch, write.origin, code)

@@ -2,8 +2,9 @@
 
 A follower builds its producer state from the batches that it copies. With old records, two things go wrong:
 
-- Producers that expired long ago look active for another producer.id.expiration.ms, because a log does not record when
-  a batch arrived. Record timestamps do not help, because an active producer may write old timestamps.
+- Producers that expired long ago look active again. A log does not record when a batch arrived, so the follower starts
+  their expiration time (producer.id.expiration.ms) anew. Record timestamps do not help, because an active producer may
+  write old timestamps.
 - In a compacted log, a producer's last batch may have been removed. The follower therefore cannot be sure of the
   producer's last sequence number.
 
@@ -12,8 +13,9 @@ supports this request too. The follower drops the producers that the leader no l
 confirms last sequence numbers (protocol/extensions/certain_sequences.py), which the follower can then enforce if it
 becomes the leader.
 
-Without a response the follower keeps all producers, and `ProducerState.gap_end` lets each of them skip sequence numbers
-once.
+If the leader does not respond, the follower keeps all producers, and their last sequence numbers stay unconfirmed.
+Compaction may have removed such a producer's last batch. In that case, the producer's next batch is accepted even if it
+skips sequence numbers (`ProducerState.gap_end`).
 """
 
 from __future__ import annotations
@@ -38,8 +40,10 @@ from storage.producer_state import ProducerState
 logger = logging.getLogger(__name__)
 
 PRODUCERS_PER_CHECK: Final = 50_000
-"""While a follower copies old records, it asks the leader which producers are still active whenever it has seen this
-many new producers. This limits the memory that expired producers use.
+"""The number of new producers after which a follower asks the leader again which producers are still active.
+
+This applies while the follower copies old records. Their producers may have expired long ago, and asking regularly
+limits the memory that expired producers use.
 """
 PARTITIONS_PER_REQUEST: Final = 100
 

@@ -7,7 +7,10 @@ from dataclasses import dataclass
 
 @dataclass(slots=True)
 class CopyProgress:
-    """Tracks when a follower must next ask the leader which of a log's producers are still active."""
+    """Tracks when a follower must next send DescribeProducers to the leader, for one log.
+
+    The response tells the follower which producers are still active.
+    """
 
     end_offset: int | None = None
     """The log end offset at which the follower will next ask the leader which producers are still active. None if no

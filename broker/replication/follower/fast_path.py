@@ -20,8 +20,10 @@ from broker.replication.throttles import ReplicationQuota
 from protocol.messages.fetch import FetchRequest, FetchResponse
 
 RUN_S: Final = 0.5
-"""The longest time that the fast path runs before it hands one response to the replica fetcher's asyncio task (the
-general path). This lets the task refresh the leader's address, the broker epoch and the fetch's maximum wait.
+"""The time limit for one run of the fast path.
+
+After this time, the next response ends the run, and goes to the replica fetcher's asyncio task. The task can then
+refresh the leader's address, the broker epoch and the fetch's maximum wait.
 """
 CALLBACK_S: Final = 0.005
 """The longest time spent on appending a response in the socket's callback. The fetcher's task appends the rest, in time
@@ -48,9 +50,9 @@ class FastFetchLoop:
         self._slow = slow
         self._quota = quota
         self._sync_deadlines: Deadlines = {}
-        """The timeout queue that `Timeouts.add` returned for the latest wait for a sync.
+        """Holds the timeout of the fast path's wait for a sync. The dictionary comes from `Timeouts.add`.
 
-        `self` is a key in this dictionary only while the fast path is waiting. Removing the key cancels the timeout.
+        While the fast path is waiting, the dictionary has `self` as a key. Removing that key cancels the timeout.
         """
         self._advanced: list[FetchState] = []
         self.fetches = 0

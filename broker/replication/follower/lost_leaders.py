@@ -9,8 +9,8 @@ To avoid that, this broker delays Metadata responses that name a leader whose co
 1. The response waits briefly, while the replica fetcher tries to reconnect.
 2. If the leader refuses the new connection, the response waits until the metadata names a new leader.
 
-All waiting ends at most a second after the connection broke. Responses wait for the same leader again only after a
-fetch from it has succeeded.
+All waiting ends at most a second after the connection broke. Further failures to connect to that leader do not start a
+new wait, unless a fetch has succeeded in between.
 
 Kafka has no counterpart: it notices a dead broker only when its session expires.
 """
@@ -49,8 +49,8 @@ class LostLeaders:
         self._lost[broker_id] = (since_s, since_s + WAIT_MAX_S if is_refused else until_s)
 
     def on_response(self, broker_id: int) -> None:
-        """Records that a fetch from the broker has succeeded, so that Metadata responses stop waiting for its
-        failover.
+        """Records a successful fetch from the leader `broker_id`. That leader is alive, so Metadata responses no longer
+        wait for a new leader.
         """
         if self._lost.pop(broker_id, None) is not None:
             self.on_metadata()

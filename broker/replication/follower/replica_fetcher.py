@@ -65,7 +65,8 @@ WAIT_GROWTH: Final = 0.1
 """How fast the `max_wait_ms` of fetches grows after partitions were added to the fetcher.
 
 When partitions are added, more partitions often follow soon. A fetch that is waiting at the leader would delay them. So
-the wait starts short, and grows by this many seconds per second. For example, the wait is 200 ms after two seconds.
+the wait starts short: it is this fraction of the time since partitions were last added. For example, the wait is 200 ms
+after two seconds.
 """
 REMOTE_LOOKUPS_MAX: Final = 8
 SYNC_WAIT_S: Final = 1.0
@@ -305,10 +306,10 @@ class ReplicaFetcher:
         return response
 
     def _wait_ms(self, now_s: float) -> int:
-        """Returns `max_wait_ms` for the next fetch.
+        """Returns `max_wait_ms` for the fetch request that has just been built.
 
-        The result is 0 if this fetch cannot list all changed partitions, because another fetch must then follow at
-        once. If a partition is backing off after an error, the wait ends in time for its retry.
+        The result is 0 if some partition changes did not get into this request. A second request must then tell the
+        leader about them at once. If a partition is backing off after an error, the wait ends in time for its retry.
         """
         if self.machine.has_news:
             return 0
@@ -529,7 +530,8 @@ class ReplicaFetcher:
         """Lowers the log's checkpointed recovery point before a truncation.
 
         The checkpoint says that all records below the recovery point are synced. After a truncation to a lower offset,
-        new records are appended below that point. Without this step, crash recovery would take them for synced.
+        new records are appended below that point. With the old checkpoint, crash recovery would wrongly assume that
+        these new records are synced.
         """
         manager, partition_log = self._manager, replica.log
         directory = manager.directories.of(partition_log)

@@ -5,7 +5,7 @@
     MOVED           the leader has that offset in remote storage only, so the remote end offset must be looked up
     TRUNCATING      records that the leader lacks must be truncated (`cut`), then fetching resumes
     FENCED          the leader's epoch is newer than this node's metadata; waits to be added again
-    OUTDATED        the leader has removed tombstones that this log lacks; waits to be added again with a new copy
+    OUTDATED        the leader has removed tombstones that this log lacks; waits until the log is copied from scratch
 
 Pure: no I/O, no clock. The replica fetcher asks for truncations (`cuts`), offset lookups (`look_ups`) and the next
 fetch (`next_fetch`), executes them, and reports the results. A response applies only to partitions that have not
@@ -18,8 +18,9 @@ Truncation (KIP-101, KIP-279): each fetch carries the epoch of the last record. 
 returns the last epoch and offset that they can have in common. The follower truncates accordingly and fetches again
 with its new last epoch, until the logs agree.
 
-Syncs: a fetch acknowledges all records below its offset. With flush.messages=1, a follower must therefore sync its
-records before it fetches past them (`own_end_offset`). What happens during that sync depends on the partition:
+Syncs: a fetch acknowledges all records below its offset. With flush.messages=1, a follower may acknowledge only synced
+records. So after an append, it must sync the log before it fetches that partition again. What happens during that sync
+depends on the partition:
 
 - If this replica is in the ISR or about to join it, producers wait for the replica. The partition is then called
   *awaited*. The next fetch waits until the partition is synced.
@@ -73,8 +74,10 @@ for two reasons. A new fetch offset acknowledges records, and producers wait for
 that still had the old fetch offset would send the same records again.
 """
 CATCHING_UP_SHARE: Final = 0.25
-"""One fetch adds at most `NAMED_AT_ONCE` partitions to the session. This fraction of that limit is reserved for
-replicas that are catching up, so that in-sync replicas cannot starve them.
+"""The fraction of `NAMED_AT_ONCE` that is reserved for replicas that are catching up.
+
+One fetch adds at most `NAMED_AT_ONCE` partitions to the fetch session, and in-sync replicas have priority. Without a
+reserved share, the in-sync replicas could starve the others.
 """
 
 FetchKey = tuple[Uuid, int]
@@ -308,9 +311,11 @@ class FetchState:
         for the replica too.
 
         The leader starts waiting as soon as the replica has caught up, before the metadata shows the replica in the
-        ISR. So the follower derives this flag from the high watermark in each fetch response. The flag is set if the
-        request's fetch offset was at or above that high watermark. The flag is cleared if the log still ends below that
-        high watermark after the response's records were appended.
+        ISR. So the follower derives this flag from the leader's high watermark in each fetch response:
+
+        - The flag becomes True if the follower had already reached that high watermark when it sent the request.
+        - The flag becomes False if the follower is still below that high watermark after appending the response's
+          records.
         """
         self.key: FetchKey = (replica.topic_id, replica.topic_partition.partition)
         self.leader_epoch = leader_epoch
@@ -323,9 +328,9 @@ class FetchState:
         self.had_backlog = False
         """Whether the replica was behind the leader's high watermark at the start of the last completed fetch.
 
-        The response to such a fetch is probably large, and producers keep writing during its transfer. So the leader
-        may have many new records, even if the replica has reached the high watermark in that response. The next fetch
-        therefore still uses a large size limit.
+        If so, the next fetch still uses a large size limit, even if the replica now seems to have caught up. The last
+        response was probably large, and producers kept writing during its transfer. So the leader may already have many
+        new records.
         """
         self.has_matched = False
         """Whether a fetch has succeeded since the last truncation, which shows that the log has not diverged from the
@@ -379,9 +384,8 @@ class FetchState:
     def has_backlog(self) -> bool:
         """Whether the replica is catching up: it has old records to fetch, and no producer waits for it.
 
-        After a crash, a replica may have to fetch its last batches again to verify them (`unconfirmed`). Those batches
-        count as old records too. The reason is that the response may be large: it also has the records written since
-        the crash.
+        After a crash, a replica may have to fetch its last batches again to verify them (`unconfirmed`). That also
+        counts as catching up, because the response may be large: it includes the records written since the crash.
         """
         return not self.is_awaited and (bool(self.lag) or self.unconfirmed is not None)
 
@@ -549,8 +553,12 @@ class FetcherStateMachine:
     def awaits_sync(self) -> bool:
         """Whether the next fetch must wait until a log has been synced.
 
-        The fetch must wait for the sync of an awaited partition (`is_awaited`). The syncs of other partitions count
-        only if this fetcher has no awaited partition at all. In that case, waiting delays no producer.
+        A partition is *awaited* if producers may be waiting for this replica (`is_awaited`). The fetch waits in two
+        cases:
+
+        - An awaited partition needs a sync.
+        - Some partition needs a sync, and none of this fetcher's partitions is awaited. Waiting then delays no
+          producer.
         """
         if not self._unsynced:
             return False
@@ -726,10 +734,10 @@ class FetcherStateMachine:
         return True
 
     def take_back(self, advanced: list[FetchState]) -> None:
-        """Records that the fast path built a fetch request (`continue_with`) but could not send it.
+        """Call this when the fetch request from `continue_with` could not be sent.
 
-        `advanced` are the partitions whose new fetch offsets were in that request. The next request lists them again.
-        The fetch session stays valid, and can continue on a new connection.
+        `advanced` lists the partitions whose new fetch offsets were in the unsent request. The next request will list
+        these partitions again. The fetch session stays valid, and can continue on a new connection.
         """
         self._changed.update(dict.fromkeys(state.key for state in advanced))
 
@@ -791,8 +799,10 @@ class FetcherStateMachine:
         return FetchAction.LEFT
 
     def appended(self, state: FetchState, high_watermark: int, now_s: float, *, is_cut_short: bool = False) -> None:
-        """Records that a partition's fetched data is in its log. `is_cut_short` means that the response had records,
-        but that none of them could be appended yet. The partition then backs off.
+        """Updates a partition's fetch state after the caller has appended the fetched records, if any, to the log.
+
+        Set `is_cut_short` if the response had records, but none of them could be appended yet. The partition then backs
+        off.
         """
         if not self.is_current(state):
             return

@@ -63,8 +63,10 @@ class OffsetWait:
             queue.drop_finished()
 
     def _on_finished(self) -> None:
-        """Called when the last of the request's partitions has its result. The call is synchronous, so it runs in the
-        middle of that partition's state change.
+        """Called once all of the request's partitions have their results.
+
+        The call is synchronous. The partition that delivered the last result may still be in the middle of updating its
+        state.
         """
         raise NotImplementedError
 

@@ -76,8 +76,8 @@ def _keeps_consumer(host: FetchHost, replica: Replica, params: FetchParams, offs
     The result is False if a redirect might become necessary, for example to a follower in the consumer's rack. The
     partition must then not be marked as idle, because fetches skip idle partitions and would miss the redirect.
 
-    Only the replica's current state matters here. When that state changes, the replica makes an idle partition active
-    again (`session_state.py`).
+    This function need not foresee changes of the replica's state. Such a change makes an idle partition active again
+    (`session_state.py`), and the check is then repeated.
     """
     state = replica.state
     if not state.is_leader:

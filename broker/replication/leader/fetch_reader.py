@@ -8,9 +8,10 @@ of the limits (KIP-74), so a client always makes progress. How far a partition i
 - A follower reads up to the log end offset. Its fetch offset acknowledges all earlier records.
 
 A follower can be in sync for some partitions and far behind in others. That backlog must not displace the records that
-producers wait for. So the follower's out-of-sync partitions together get at most half of a response. Only the first
-partition with data may exceed that half, up to its `partition_max_bytes`. For this exception, `partition_max_bytes`
-must be less than the request's `max_bytes`.
+producers wait for. So the follower's out-of-sync partitions together get at most half of a response.
+
+There is one exception, which applies only if `partition_max_bytes` is less than the request's `max_bytes`. The first
+partition with data then gets up to `partition_max_bytes`, even if that is more than half of the response.
 
 The response also tells a client where its log has diverged (KIP-595), and whether its leader epoch is too old or too
 new (KIP-320).
@@ -58,11 +59,12 @@ NOT_URGENT: Final = frozenset({ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.UNKNOWN_TOP
 COPIED_BYTES_MAX: Final = 16 * 1024
 """The largest file range that is copied into a fetch response. Copying is cheaper than sending it separately."""
 LOOKUPS_MAX: Final = 256
-"""The most index lookups on disk that one fetch performs.
+"""The maximum number of partitions for which one fetch looks up an index on disk.
 
 Each lookup opens a segment file. At its limit of open files, the node closes the least recently used file. So too many
-lookups could close the files of earlier lookups before the fetch has read them. Besides, the data of more partitions
-would probably not fit in the response.
+lookups could close the files of earlier lookups before the fetch has read them.
+
+A higher limit would also gain little, because this many partitions probably fill the response.
 """
 
 # Shared by all responses that do not set them; nothing ever changes these.
@@ -146,10 +148,12 @@ class FetchResult:
         self.remaining_bytes = remaining_bytes
         """The number of bytes that may still be added to the fetch response."""
         self.backlog_bytes = remaining_bytes // 2
-        """How many more bytes a response to a follower may contain for the follower's out-of-sync partitions.
+        """The space that is left in the response for out-of-sync partitions, in bytes. It applies only to a follower's
+        fetch.
 
-        Together, these partitions get half of the response's size limit. The rest is reserved for the in-sync
-        partitions, because producers are waiting for those records to be replicated.
+        A follower may be in sync for some partitions and out of sync for others. The out-of-sync partitions share half
+        of the response's size limit. The other half is reserved for the in-sync partitions, because producers are
+        waiting for those partitions to be replicated.
         """
         self.responses: PartitionResponses = []
         self.size = 0
@@ -171,8 +175,8 @@ class FetchResult:
         self.failures: list[tuple[Replica, StorageError]] = []
         """The storage errors that occurred while reading on an executor. The event loop reports them afterwards."""
         self.requested: dict[Replica, FetchPartition] = {}
-        """The replicas at which the fetch can wait for more data, each with its partition's entry in the fetch
-        request.
+        """Maps each replica that was read without an error to its entry in the fetch request. If the fetch has to wait,
+        it watches these replicas for new data.
         """
         self.available: dict[Replica, int] = {}
         """The number of bytes that the fetch has read from each replica. The keys are the same as in `requested`."""
@@ -298,8 +302,10 @@ def available_bytes(manager: FetchHost, params: FetchParams, replica: Replica, r
 def readable_bytes(log: Log, offset: int, max_bytes: int, end_offset: int, min_bytes: int) -> int:
     """Returns how many bytes can be read between `offset` and `end_offset`, up to about `max_bytes`.
 
-    The range may have offsets but no batches, as after compaction. The result is then `min_bytes`, so that the fetch
-    stops waiting and the reader can skip those offsets. Raises the same errors as `Log.read` with `wait=False`.
+    Compaction may have removed all batches in that range. The result is then `min_bytes`, so that the fetch stops
+    waiting and the reader can skip the range.
+
+    Raises the same errors as `Log.read` with `wait=False`.
     """
     recent = log.locate_recent(offset, max_bytes, end_offset)
     if recent is not None:

@@ -1,15 +1,19 @@
 """Fetch sessions (KIP-227): the broker remembers a client's partitions, so that requests and responses carry only
 changes.
 
-A request with epoch 0 is full and asks for a session; one with epoch -1 is full and closes its session. Any other
-request is incremental, and lists changed and forgotten partitions. An incremental response omits unchanged partitions.
+A *full* request lists all of the client's partitions. Its session epoch is either 0, which asks for a new session, or
+-1, which closes the client's session. A request with any other epoch is *incremental*: it lists only the partitions
+that have changed or are leaving the session. The response to an incremental request omits unchanged partitions.
+
 A partition that returned records moves to the end of the read order. That keeps fetching fair when only a few
 partitions fit in a response. A fetch reads only the partitions that are not idle (`session_state.py`).
 
 The session cache is bounded. At its limit, a new session may evict a stale session, or a smaller session that is old
 enough. A follower's session may also evict a consumer's. If no session can be evicted, the client is served without a
-session. A session uses either topic names or ids, as its first request did. Counterpart: FetchSession, FetchManager,
-FetchContext. Kafka shards its cache against lock contention, which a single thread does not have.
+session. A session uses either topic names or ids, as its first request did.
+
+Counterpart: FetchSession, FetchManager, FetchContext. Kafka shards its session cache to reduce lock contention. Here
+only one thread uses the cache, so there are no shards.
 """
 
 from __future__ import annotations
@@ -30,14 +34,18 @@ INITIAL_EPOCH: Final = 0
 FINAL_EPOCH: Final = -1
 NO_SESSION: Final = 0
 EVICTION_S: Final = 120.0
-"""The time that decides when a fetch session may be evicted from a full cache. A session that is unused for this long
-may always be evicted. A session that is older than this may be evicted in favor of a larger one.
+"""The time limit in two rules for evicting fetch sessions when the session cache is full:
+
+- If a session has been unused for longer than this, any new session may evict it.
+- If a session was created longer ago than this, a new session with more partitions may evict it. But this rule never
+  lets a consumer evict a follower's session.
 """
 REFUSAL_S: Final = 1.0
-"""How long a full session cache refuses new fetch sessions for consumers, after a search has found no session to evict.
+"""How long the broker pauses its search for a fetch session to evict, after one search has found none.
 
-A consumer without a session asks for one in every fetch. Without this pause, each of those fetches would search the
-cache again.
+A consumer without a session asks for a session in every fetch. If the session cache is full, each of those fetches
+would search the cache again. During the pause, the broker refuses the new session without a search. The pause does not
+apply to followers, or to a session with more partitions than the one that was refused.
 """
 EPOCH_MAX: Final = 2**31 - 1
 TOPIC_ID_VERSION: Final = 13
@@ -85,8 +93,9 @@ class FetchContext:
         return responses
 
     def throttled(self) -> tuple[ErrorCode, int, PartitionResponses]:
-        """Returns the response's error code, session id and (empty) partition list for a throttled client. The client
-        will repeat its request.
+        """Returns the error code, session id and partition list of the response to a throttled client.
+
+        The partition list is always empty. The client will ask for the same records again in its next fetch.
         """
         return self.error, NO_SESSION, []
 

@@ -5,9 +5,9 @@ Such a consumer lists all its partitions in every request, mostly with the same 
 partition has nothing to read, the connection caches that partition's response and reuses it. The cache entry is
 registered with the replica, like an idle partition of a fetch session (`session_state.py`).
 
-A fetch that waits for records normally subscribes to changes of all its replicas (`DelayedFetch.watch`). For a replica
-with a cached response, the subscription is put off until the replica changes. The fetch cannot miss that change,
-because the replica acts in this order:
+A fetch that waits for records normally subscribes to all its replicas, to be notified of changes
+(`DelayedFetch.watch`). The fetch skips the replicas that have a cached response. It still misses no change, because
+such a replica takes these steps when it changes:
 
 1. It drops the cache entry.
 2. It subscribes the consumer's waiting fetch, if there is one.

@@ -13,15 +13,16 @@ in two ways:
 
 This module rejects batch 2 and all later batches with the same error as batch 1, until batch 1 is resent.
 
-Batch 1 may never be resent. The Java producer drops a batch after delivery.timeout.ms, and sends the later batches with
-unchanged sequences. Or batch 1 may have been written to a topic that has been recreated since. But a client always
-begins its retries with the oldest batch that it still has. So if the retries repeatedly begin with batch 2, this module
-stops waiting for batch 1.
+The producer may never resend batch 1. For example, the Java producer drops a batch after delivery.timeout.ms, and sends
+the later batches with unchanged sequences. It is also possible that batch 1 was written, and that the topic was then
+deleted and recreated. A client always begins its retries with the oldest batch that it still has. So if the retries
+repeatedly begin with batch 2, this module stops waiting for batch 1.
 
 A similar problem arises if a producer's very first batch is rejected as too large. The Java producer splits that batch
 and resends the parts, and batch 2 must not overtake them. But batch 2 must not fail as too large either, because other
-clients drop every batch that gets this error. So each later batch that may already be in flight gets a retriable error,
-once. Once is enough, because the Java producer retries those batches only after the parts are written.
+clients drop every batch that gets this error. So this module returns a retriable error for each later batch that may
+already be in flight. One such error per batch is enough, because the Java producer retries the later batches only after
+the parts are written.
 """
 
 from __future__ import annotations
@@ -48,9 +49,11 @@ PASSING: Final = frozenset(
 REMEMBERED_S: Final = 60.0
 """How long a rejected batch is remembered.
 
-The rejection must be remembered while the producer's later batches may still be in flight. A client gives up on an
-unresponsive connection and its requests within this time. Afterwards, later batches get only the log's normal sequence
-check, even if the rejected batch was never resent.
+The rejection must be remembered while the producer's later batches may still be in flight. This period is long enough,
+because a client gives up sooner on an unresponsive connection and its requests.
+
+Once the rejection is forgotten, the producer's batches get only the log's normal sequence check. That holds even if the
+rejected batch was never resent.
 """
 BEGINNINGS: Final = 3
 """How many times in a row a producer's retries must begin with the same batch. After that, the broker assumes that the
@@ -97,12 +100,14 @@ class _Rejection:
         self.came(sequence)
 
     def came(self, sequence: int) -> None:
-        """Records that another batch of the producer was rejected. `sequence` is the batch's first sequence number.
+        """Notes one more rejected batch of the producer. `sequence` is the batch's first sequence number.
 
-        The broker waits for the producer to resend its oldest rejected batch (`first`), but the producer may have
-        dropped that batch. A producer begins each round of retries with the oldest batch that it still has. For
-        example, batches 1 to 3 were rejected, and the producer now keeps resending only 2 and 3. After several such
-        rounds in a row (`BEGINNINGS`), the broker gives up on batch 1 and waits for batch 2.
+        The broker waits for the producer to resend its oldest rejected batch, but the producer may have dropped that
+        batch. This method detects such a drop, and then advances `self.first`.
+
+        For example, batches 1 to 3 were rejected, and the producer keeps resending only 2 and 3. A producer always
+        begins a round of retries with its oldest remaining batch. So after `BEGINNINGS` such rounds in a row, the
+        broker gives up on batch 1 and waits for batch 2.
         """
         if not _is_behind(sequence, self._latest):
             self._beginnings = self._beginnings + 1 if sequence == self._beginning else 1
@@ -221,8 +226,9 @@ class RejectedBatches:
             del self.refusals[next(iter(self.refusals))]
 
     def _pending_rejection(self, replica: LeaderReplica, batch: RecordBatch) -> _Rejection | None:
-        """Returns the remembered rejection of this producer's earlier batches. Returns None if there is no such
-        rejection, or if the log has received the rejected batches since.
+        """Returns the remembered rejection of this producer's earlier batches.
+
+        Returns None if there is no such rejection, or if the rejected batches are now in the log.
         """
         topic, partition = replica.topic_partition
         expected = _next_sequence(replica, batch)

@@ -3,11 +3,12 @@ partitions, not on the size of the session.
 
 A partition is *active* or *idle*, and a fetch reads only the active ones. A partition becomes idle at the start of a
 request if the client has already read everything available (`fetch_positions.py`). The idle partition is registered
-with its replica. When the replica changes, it makes the partition active again.
+with its local `Replica`. When that replica's state changes, for example through an append, the replica makes the
+partition active again.
 
-One change does not make a partition active: a new high watermark that gives the client nothing more to read. That
-happens after every write for a follower, which already has the records. The partition stays idle and is marked
-*unsent*, and the next response carries the new high watermark.
+One change does not make a partition active: a new high watermark that gives the client nothing more to read. A
+follower's session sees this after every write, because the follower fetches records before the high watermark passes
+them. The partition stays idle and is marked *unsent*, and the next response carries the new high watermark.
 
 Fetches do not update the counters and follower state of idle partitions. `note_fetches` does that later, when a
 partition becomes active again or its follower state is needed. Kafka has no counterpart: it reads all partitions of the

@@ -78,11 +78,10 @@ class Limits:
         id).
         """
         self._others_by_user, self._others_by_client_id = False, True
-        """Two flags that say how the usage of clients without a limit is grouped: by user, by client id, or by both.
-        The grouping affects only the metrics.
+        """Two flags that say how the metrics group the clients that have no limit: by user, by client id, or by both.
 
-        If all configured limits are of one kind, the grouping follows that kind. For example, with only per-user
-        limits, usage is grouped by user. With several kinds of limit, usage is grouped by client id.
+        The grouping imitates the configured limits. If all limits are per user, the grouping is by user. If all limits
+        are per pair of user and client id, the grouping is by both. In every other case it is by client id.
         """
 
     def change(self, entity: QuotaEntity, quotas: Mapping[str, float]) -> None:
@@ -266,7 +265,7 @@ class MutationQuota(Quota):
     """The controller mutation quota, a token bucket (KIP-599)."""
 
     def charge(self, user: str, client_id: str, *, is_strict: bool) -> Charge:
-        """Returns the object with which one request is charged to the quota.
+        """Returns a `Charge` for one request. The `Charge` counts created and deleted partitions against this quota.
 
         `is_strict` decides what happens when the quota is exhausted. If True, the request is rejected. If False, the
         client is only throttled.

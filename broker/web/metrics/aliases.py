@@ -45,7 +45,9 @@ class Alias(NamedTuple):
     topics.
     """
     of_topics: bool = True
-    """Whether this alternative metric name is used for the metric's labelled series, such as those of single topics."""
+    """Whether this alternative metric name is used for the metric's series that have labels, such as the per-topic
+    series.
+    """
 
 
 class _Bean(NamedTuple):

@@ -1,15 +1,16 @@
-"""Fetches the high watermarks of partitions that other brokers lead, for the lag of the groups coordinated here.
+"""Fetches the high watermarks of partitions that other brokers lead. This broker needs them to compute the lag of the
+groups that it coordinates.
 
 If this broker has an in-sync replica of a partition, the high watermark from that replica's last fetch is used. For
 other partitions, the leaders get a consumer-style ListOffsets request. The cost is bounded, regardless of the scrape
 rate and the leaders' behaviour:
 
-- A response is cached for FRESH_S, so that scrapes in quick succession share it.
+- A response is cached for FRESH_S seconds, so that scrapes in quick succession share it.
 - A request names at most PARTITIONS_AT_ONCE partitions. A leader can answer that many in one turn of its event loop.
 - Each leader gets one request at a time.
-- A scrape waits at most WAIT_S for all leaders together.
-- A leader that does not respond in time is skipped for AGAIN_S. A leader that refuses connections is not skipped,
-  because trying it causes no wait.
+- A scrape waits at most WAIT_S seconds for all leaders together.
+- A leader that does not respond in time is skipped for AGAIN_S seconds. A leader that refuses connections is not
+  skipped, because trying it causes no wait.
 
 Unknown offsets are omitted. Counterpart: kafka_exporter, which queries all partitions this way.
 """

@@ -33,9 +33,9 @@ ALL_TOPICS: Final = ""
 """The value of the `topic` label that stands for the total over all topics."""
 
 _HISTOGRAM_STEP: Final = 8
-"""Selects the histogram buckets that Prometheus sees. Of the node's finer internal buckets, it sees every eighth.
+"""Only every eighth bucket of the node's internal histograms is exported to Prometheus.
 
-The upper bounds of the selected buckets start at 10 us, and each is 4.3 times the previous one.
+The first exported bucket has an upper bound of 10 us. Each further bound is 4.3 times the previous one.
 """
 _HISTOGRAM_BUCKETS: Final = tuple(range(0, len(BOUNDS_S), _HISTOGRAM_STEP))
 _BOUND_TEXTS: Final = tuple(f"{BOUNDS_S[index]:.3g}" for index in _HISTOGRAM_BUCKETS)
@@ -70,8 +70,9 @@ class Slices:
             await self.wait_for(asyncio.sleep(SLICE_S))
 
     async def wait_for(self, others: Awaitable[T]) -> T:
-        """Awaits `others`, which is work that happens elsewhere, and returns its result. The wait does not count as
-        time spent building the HTTP page.
+        """Ends the current time slice, awaits `others`, and begins a new slice. Returns the result of `others`.
+
+        The CPU time that other tasks use during the wait is not added to `worked_s`.
         """
         self.end()
         result = await others
@@ -148,7 +149,7 @@ class Columns:
     def add(self, labels: str, values: Sequence[int]) -> None:
         """Adds one sample to each metric.
 
-        `labels` is the text that `labels_text` returns, and is shared by the samples.
+        All these samples get the same `labels`, which must be formatted with `labels_text`.
         """
         samples = self._samples
         # Estimate each value and its separators at the length of a large offset.

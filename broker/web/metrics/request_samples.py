@@ -146,9 +146,9 @@ def _add_api(samples: Samples, earlier: ScrapeHistory, name: str, lowest: int, a
 
 
 def _pauses(all_stats: list[RequestStats], requests: int) -> DurationHistogram:
-    """Returns a histogram of the throttle times of `requests` requests.
+    """Returns a histogram of the throttle times of all requests. A request that was not throttled counts as 0 seconds.
 
-    Requests that were not throttled count as zero.
+    `requests` is the total number of requests, throttled or not.
     """
     throttled = [stats.throttled for stats in all_stats if stats.throttled is not None]
     pauses = sum_histograms([DurationHistogram(), *throttled])

@@ -1,5 +1,6 @@
-"""`barnabas cluster`: nodes and cluster-wide operations. Start here, with the options; each action has its own
-module.
+"""`barnabas cluster`: operations on nodes and on the whole cluster.
+
+Start with this module, which defines the command-line options. Each action is implemented in its own module.
 """
 
 from __future__ import annotations

@@ -92,8 +92,8 @@ def _usable_layout(found: Observation, excluded: Collection[int]) -> Layout:
     """Returns the current replica layout, with two limits for the rebalance planner: the `excluded` brokers get no new
     replicas, and out-of-sync partitions do not move.
 
-    Raises MoveError if a broker with replicas is down, unless it is excluded. The cluster would be unbalanced again
-    when that broker returns.
+    Raises MoveError if a broker is down, has replicas, and is not in `excluded`. A rebalance without that broker would
+    leave the cluster unbalanced once the broker returns.
     """
     layout = found.layout
     holding = {broker for each in layout.partitions.values() for broker in each.replicas}

@@ -123,9 +123,10 @@ def _discard_logs(client: Client, work: PartitionWork) -> None:
 
     The function removes their replicas from the partition, and then adds the replicas again.
 
-    All these replicas are removed together, because of tiered storage. While any replica differs from the leader,
-    uploads are paused and the leader's local log cannot shrink. A replica that was added back during this pause would
-    have to copy the whole local log, and might not have room for it.
+    All these replicas are removed before any is added again. The reason is tiered storage. While any replica differs
+    from the leader, uploads are paused and the leader's local log cannot shrink. If the replicas were handled one at a
+    time, the first would return while the others still differ. It would have to copy the leader's whole local log, and
+    might not have room for that.
     """
     name, replicas = work.name, work.before.replicas
     remaining = [each for each in work.plan.order if each not in work.discarded]
@@ -210,10 +211,10 @@ def _elect_source(client: Client, work: PartitionWork) -> Partition:
 
 
 def _announce_choice(client: Client, work: PartitionWork) -> RecopyLog:
-    """Makes the replica that the user chose to keep the partition's leader, and tells every broker about the choice.
+    """Elects the user's chosen replica as the partition's leader, and tells every broker about the choice.
 
-    Even a broker without a replica of the partition is told. Otherwise it could report the cluster's backup as ok
-    before the backup has the chosen replica's records.
+    Even a broker without a replica of the partition is told. An uninformed broker could report the cluster's backup as
+    ok before the backup has the chosen replica's records.
 
     Returns a RecopyLog request for the partition, with the new leader and leader epoch filled in.
     """
@@ -226,8 +227,8 @@ def _announce_choice(client: Client, work: PartitionWork) -> RecopyLog:
 def _copy(client: Client, work: PartitionWork, broker: int) -> RecopyReply:
     """Makes `broker` copy the chosen replica's log, and waits for the result.
 
-    The broker with the chosen replica has nothing to copy. That broker instead looks for records that tiered storage
-    lacks, and saves them in a stray log.
+    `broker` may also be the broker that holds the chosen replica. Instead of copying, it then looks for records that
+    tiered storage lacks, and saves them in a stray log.
 
     An election or a restart aborts a copy, so a failed attempt is retried.
     """

@@ -82,10 +82,9 @@ class VoteRemoval:
         self.note_voters(watch_for_rejoining(self._client, self._watched))
 
     def note_voters(self, voters: Collection[int]) -> None:
-        """Records which nodes have rejoined the voters during their decommissioning. They no longer count as removed.
+        """Records that some of the nodes being decommissioned are voters again, and so no longer count as removed.
 
-        Of the nodes being decommissioned, `voters` has those that currently vote. Nodes in `kept` are ignored, because
-        they were meant to stay voters.
+        `voters` holds the ids of those nodes. Ids in `kept` are ignored, because these nodes were meant to stay voters.
         """
         self.rejoining |= set(voters) - self.kept
         self.removed -= self.rejoining

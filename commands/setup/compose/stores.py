@@ -45,9 +45,9 @@ def write_stores(folder: Path, key_file: Path, hosts_by_name: Mapping[str, Seque
 
 
 def _renew(store: Path, ca: x509.Certificate, key_file: Path) -> None:
-    """Reissues a key store if its certificate would expire before the CA's certificate.
+    """Gives a key store a new certificate, unless its current certificate is valid for as long as the CA's.
 
-    That way, nobody has to remember to renew the key store.
+    The new certificate is valid for 100 years, so nobody has to remember to renew it later.
     """
     certificate = _read_certificate(store)
     expiry = certificate.not_valid_after_utc

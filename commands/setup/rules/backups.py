@@ -27,10 +27,10 @@ URL_KEY: Final = "barnabas.backup.url"
 
 
 class StoreState(NamedTuple):
-    """Signs that a cluster key's backup is outdated, as read from the backup's object store.
+    """What a backup's object store reveals about whether a cluster key names an outdated backup.
 
-    There are two signs: the backup needs another secret, or the backup has moved. An unreadable store shows neither
-    sign, because an outage does not prove that the backup is outdated.
+    There are two signs of an outdated backup: the backup needs a different secret than the key has, or the backup has
+    moved. An unreadable store shows neither sign, because an outage does not prove that the backup is outdated.
     """
 
     has_other_secret: bool = False
@@ -62,11 +62,11 @@ def select_running(keys: Sequence[ClusterKey], running: Sequence[ReportedBackup]
     A cluster key is the file that a machine needs to join or restore the cluster. The returned keys can name different
     backups, if only some nodes have switched to a new backup.
 
-    If no key matches, the only result is a copy of the newest key, with the nodes' backup URL filled in. SetupError is
-    raised if that copy may not open the backup:
+    If no key matches, this function copies the newest key, and puts the nodes' backup URL into the copy. It returns a
+    list with just that copy, or raises SetupError in these cases:
 
-    - The copy has the wrong secret.
-    - The backup is in a bucket, which may need other credentials.
+    - The copy has the wrong secret for the backup.
+    - The backup is in a bucket. The copy's credentials might not be valid for that bucket.
     """
     if matching := [key for key in keys if any(each.matches(key) for each in running)]:
         return matching

@@ -41,9 +41,10 @@ def is_replaced_by(key: ClusterKey, other: ClusterKey) -> bool:
 def merge_keys(base: ClusterKey, others: Sequence[ClusterKey]) -> ClusterKey:
     """Returns the cluster key `base`, updated with newer alert settings (`watch_variables`) from the keys in `others`.
 
-    Each alert setting has a revision number, and the value with the highest revision wins. The CA has a revision number
-    too, but the result always keeps the CA of `base`. If another key has the same CA with a higher revision, the result
-    takes over that revision.
+    Each alert setting has a revision number, and the value with the highest revision wins.
+
+    The CA is never replaced. Only its revision number can rise: the result has the highest CA revision among the keys
+    that have the same CA as `base`.
     """
     for other in others:
         newer = {
@@ -64,10 +65,9 @@ def check_not_outdated(installation: Installation, file: Path, key: ClusterKey, 
 
 
 def check_is_new(file: Path, key: ClusterKey) -> None:
-    """Raises SetupError if the key given to `replace-key --key` is the cluster's original key, rather than a
-    replacement.
+    """Raises SetupError if `replace-key --key` was given the cluster's very first key (serial number 1).
 
-    A replacement key is accepted even if the host already has it, so that an interrupted command can be repeated.
+    Every later key passes, even if this host already uses it. That allows the user to repeat an interrupted command.
     """
     if key.serial == 1:
         raise SetupError(f"{file} is not a new key: copy it from the machine where `replace-key` ran first")
@@ -106,12 +106,14 @@ def check_all_can_encrypt(settings: Mapping[int, Mapping[str, str]]) -> None:
 def choose_restored_key(saved: ClusterKey, own: ClusterKey, backup_serial: int, unused: ClusterKey) -> ClusterKey:
     """Returns the cluster key for a restored cluster. This is normally `saved`, the key that the user has saved.
 
-    But `replace-key` may have run after the user saved that key. The saved CA may then have leaked, and must not be
-    used. Each `replace-key` raises the key's serial number. So in this case, the backup (`backup_serial`) or the key on
-    this host (`own`) has a higher serial number than `saved`.
+    `own` is the key on this host, and `backup_serial` is the key serial number recorded in the backup. Each
+    `replace-key` raises the serial number. So if `own.serial` or `backup_serial` is above `saved.serial`, the saved key
+    has been replaced, and its CA may have leaked.
 
-    The result is then a copy of `saved` with another CA. It gets the CA of `own` if that key is at least as new as the
-    backup. Otherwise it gets the CA of `unused`, a newly generated key.
+    The result is then a copy of `saved` with the highest serial number and another CA:
+
+    - If `own.serial` is at least `backup_serial`, the CA comes from `own`.
+    - Otherwise the CA comes from `unused`, a newly generated key.
     """
     serial = max(backup_serial, own.serial)
     if serial <= saved.serial:

@@ -58,8 +58,8 @@ def is_node_file(names: Collection[str]) -> bool:
 def find_overriding_keys(settings: ClusterSettings, given: Mapping[str, str]) -> list[str]:
     """Returns the keys in `given` that would change the node's authorizer, logins or quorum.
 
-    `settings` are the node's settings before `given` applies. A setting has the value None there if it is a secret that
-    the cluster did not reveal. Setting such a key in `given` does not count as a change.
+    `settings` has the node's current values. A value is None if it is a secret that the cluster did not reveal. A new
+    value for such a secret cannot be compared, and does not count as a change.
     """
     return [
         name

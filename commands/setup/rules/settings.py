@@ -30,8 +30,8 @@ def adapt_settings(
     - A missing setting gets the generated value. Retention and durability settings stay missing, because the user may
       have removed them on purpose.
 
-    If the other node was set up by hand, the last two rules do not apply. Instead, that node's security settings are
-    dropped, and every generated cluster setting overrides the reported one.
+    A node that was set up by hand is treated differently. Its settings for other listeners are dropped, and so are its
+    security settings. All cluster settings in `generated` are then added, and replace any reported values.
     """
     settings = {
         name: value

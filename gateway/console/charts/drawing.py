@@ -45,8 +45,9 @@ class Moment(NamedTuple):
     def find_missing(self, values: Iterable[Value | None]) -> set[int]:
         """Returns the ids of the brokers whose data is missing from the chart in this time interval.
 
-        `values` has the value of each chart line in this interval, or None for a line without a value. The result
-        combines the `missing_brokers` of these values. If no line has a value, the result is `self.missing_brokers`.
+        `values` has the value of each chart line in this interval, or None for a line without a value. Each value lists
+        the brokers that it lacks data from, and the result is the union of these lists. If no line has a value, the
+        result is the interval's own list, `self.missing_brokers`.
         """
         if known := list(filter(None, values)):
             return {broker for each in known for broker in each.missing_brokers}

@@ -14,8 +14,10 @@ def fit_timeline(series: ClusterSeries, lines: Collection[Series]) -> Timeline |
     The span never starts before the brokers began to record time series.
 
     The span also skips the empty time before the first value of `lines`. For example, if a topic was created at 11:00,
-    its charts start at 11:00. But an outage directly before the first value is not skipped. If a broker was down or
-    recorded nothing from 10:50 to 11:00, the charts start at 10:50.
+    its charts start at 11:00.
+
+    The exception is an outage that ends at the first value. Suppose that a broker was down or recorded nothing from
+    10:50 to 11:00. The charts then start at 10:50, so that they show the outage.
     """
     facts = series.list_recorded(), series.list_missing_brokers(), series.list_down_brokers()
     moments = [Moment(*each) for each in zip(series.times_ms, *facts, strict=True)]

@@ -16,8 +16,8 @@ POINTS_MAX: Final = 160
 class Figures(NamedTuple):
     """A compact map from topic or group names to their rates or lags, for one poll of the cluster.
 
-    `places` maps each name to its index in `values`. Polls with the same names share one `places`, so each value takes
-    only four bytes.
+    `values` is an array of 4-byte floats, and `places` maps each name to its index in that array. To save memory,
+    consecutive polls share one `places` dictionary as long as the names stay the same.
     """
 
     places: Mapping[str, int]
@@ -43,9 +43,10 @@ class Point(NamedTuple):
 
     def qualify(self, number: float | None, source: str, name: str | None) -> Value | None:
         """Wraps a number from this poll in a `Value`, which also says whether the number is based on incomplete data.
+        Returns None if `number` is None.
 
-        For example, the lag of the group `billing` is passed with `source="groups"` and `name="billing"`. For a total
-        over all topics or groups, `name` is None. Returns None if `number` is None.
+        `source` and `name` say what the number describes. For example, they are "groups" and "billing" for the lag of
+        the group `billing`. For a total over all topics or groups, `name` is None.
         """
         if source == "groups" and name is not None:
             return None if number is None else Value(number, name in self.partial_lags)

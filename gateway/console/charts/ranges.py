@@ -43,8 +43,8 @@ def choose_range(text: str, extent: HistoryExtent | None, *, has_live: bool) -> 
     The `TimeRange` is None for live charts, which show the console's own polls of the cluster. The default range is a
     day, or less for a new cluster.
 
-    If the user chooses "week" but the brokers have recorded at most a day, the result is the name "week" with the
-    `TimeRange` of a day. The charts then show the same data at a higher resolution.
+    The user may choose "week" although the brokers have recorded at most a day. The result then has the name "week",
+    but the `TimeRange` of a day. A day covers all the recorded data, and has a higher resolution than a week.
     """
     if extent is None or (has_live and text == LIVE):
         return LIVE, None

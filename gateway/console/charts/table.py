@@ -24,7 +24,7 @@ class Metric(NamedTuple):
     style: str
     source: Literal["topics", "groups", "node"]
     read: Callable[[ClusterSeries], Mapping[str, Series]]
-    """Extracts the chart's lines from the cluster's series, keyed by their labels."""
+    """A function that computes the chart's lines from the cluster's time series. It returns {label: line}."""
     as_text: Callable[[float], str]
     find_top: Callable[[float], float] = ceiling
 

@@ -82,9 +82,9 @@ class Merger:
     def _head(self, number: int) -> tuple[float, bool, int, int] | None:
         """Returns the sort key of a partition's next row, or None if the partition has no rows left.
 
-        The key is (timestamp, whether more scanning is needed, tie-breaker, partition number). If no scanned row is
-        waiting, the next row's timestamp is still unknown. The key then has the timestamp that the partition's scan has
-        reached, and its second item is True.
+        The key is (timestamp, needs scan, tie-breaker, partition number). "Needs scan" is True if the partition's next
+        row has not been scanned yet. The row's timestamp is then unknown, so the key uses the timestamp that the scan
+        has reached.
         """
         sign = -1 if self._is_backwards else 1
         if rows := self._waiting[number]:

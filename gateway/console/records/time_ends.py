@@ -21,14 +21,14 @@ from protocol.ids import TopicPartition
 LOOKAHEAD_OFFSETS: Final = 5000
 """How many extra offsets a search reads after it has reached its end time. The partitions share this number equally.
 
-Timestamps can be out of order, so the extra offsets may still hold records from before the end time. `find_ends` also
-samples the records after the extra offsets, and extends the search if the sample has such a record.
+Timestamps can be out of order, so the extra offsets may still hold records from before the end time. `find_ends` may
+extend the search beyond the extra offsets, as the module's docstring describes.
 """
 LOOKAHEAD_FETCHES: Final = 4
-"""Limits the extra offsets of LOOKAHEAD_OFFSETS to about this many fetches per partition.
+"""Reduces LOOKAHEAD_OFFSETS for partitions with large records.
 
-The limit matters if records are large. For example, if a fetch returns only 10 records, a search starts with 40 extra
-offsets in that partition.
+In each partition, a search starts with no more extra offsets than this many fetches can read. For example, if a fetch
+returns only 10 records, the search starts with 40 extra offsets.
 """
 SAMPLE_OFFSETS: Final = 100
 

@@ -52,8 +52,8 @@ def chart_panel(
 ) -> ChartPanel:
     """Returns a page's charts for the time range in its URL.
 
-    `live` is for live charts, which show the console's own polls of the cluster. It maps each metric to a function that
-    extracts the metric's value from one poll. `name` selects one topic or group.
+    The console polls the cluster regularly, and live charts show the results. For these charts, `live` maps each metric
+    to a function that extracts the metric's value from one poll result. `name` selects one topic or group.
     """
     cluster, reader, live = context.cluster, context.user_context.series, live or {}
     summary = reader.read_summary(cluster)

@@ -16,8 +16,10 @@ from schemas import SCHEMA_TYPES
 LISTED: Final = 1000
 """How many schemas `GET /schemas` returns if the request sets no limit."""
 _OWN_FIELDS: Final = ("tenant", "createTs")
-"""The fields that are stored in `_schemas` for an association between a subject and a topic, but are left out of API
-responses."""
+"""The fields of an association that API responses leave out.
+
+An association links a subject to a resource such as a topic, and is stored in `_schemas`.
+"""
 
 
 def _find_version(call: Call) -> Version:
@@ -113,8 +115,8 @@ def associations(call: Call) -> list[dict[str, Any]]:
     A serializer calls this to find the subject for a topic. If the topic has no association, the serializer uses the
     subject `{topic}-value`.
 
-    Version 7 of Confluent's registry may share `_schemas` with this registry, and would stop reading that topic at the
-    first association record. So this registry only reads associations, and never creates them.
+    This registry only reads associations, and never creates them. The reason is that it may share `_schemas` with
+    version 7 of Confluent's registry. That version would stop reading `_schemas` at the first association record.
     """
     request = call.request
     wanted = {name: [value] for name, value in request.names.items() if name.startswith("resource") and value != "-"}

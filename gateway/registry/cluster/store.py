@@ -1,12 +1,12 @@
 """Keeps the registry's state in sync with `_schemas`. Only the thread that reads the topic changes the state.
 
-Parsing a schema is slow, and must not delay the lookups on the event loop. So the state has two locks, `read_lock` and
-`_turn`:
+Parsing a schema is slow, and must not delay the lookups on the event loop. So the state has two locks:
 
-- The event loop takes only `read_lock`, for quick lookups.
-- The threads that parse schemas for requests take only `_turn`, and release it during each parse.
-- The writer thread takes only `_turn`, and keeps it during a parse.
-- The reader thread takes both locks to change the state.
+- `read_lock` is for the event loop's quick lookups.
+- `_turn` is for threads that parse schemas. Request threads release it during each parse (`Store.shared`). The writer
+  thread holds it throughout (`Store.held`).
+
+The reader thread takes both locks to change the state.
 """
 
 from __future__ import annotations
@@ -87,10 +87,10 @@ class Store:
 
     @contextmanager
     def shared(self) -> Iterator[State]:
-        """Locks the registry's state for a `with` block, but lets other threads change the state during slow work.
+        """Locks the registry's state for a `with` block, except while the block parses or compares schemas.
 
-        The lock is released whenever this thread parses or compares schemas. So the state may change during any call to
-        the parser.
+        That work is slow, so the lock is released meanwhile. Another thread may therefore change the state during any
+        call to the parser.
         """
         with self._turn, self.state.parser.releasing(self._turn):
             yield self.state

@@ -101,9 +101,9 @@ class SchemasTopic:
         return self._client.view().cluster_id, topic_id
 
     def offset(self, place: int = LATEST) -> int:
-        """Returns the topic's end offset, without retrying.
+        """Returns an offset of the topic's partition, without retrying.
 
-        `place` can select a ListOffsets timestamp other than LATEST.
+        `place` is the timestamp for the ListOffsets request. The default, LATEST, gives the end offset.
         """
 
         def attempt(leader: int, _: Uuid) -> int:

@@ -4,12 +4,13 @@ The writer reads the topic to its end, computes the change from that state, and 
 response once the records have been read back. If another Barnabas registry has written meanwhile, the broker rejects
 the batch (see `topic.py`), and the writer starts over.
 
-The broker cannot detect writes by Confluent's registry or Karapace in this way. A record from one of these registries
-can therefore land just before our batch. If that record has the same schema id or record key as one of ours, the
-earlier record wins. The writer appends the earlier record again if our batch has overwritten it, and then starts over.
+The broker does not reject the batch if the other writer was Confluent's registry or Karapace. A record from one of
+these registries can therefore land just before our batch. If that record has the same schema id or record key as one of
+ours, the earlier record wins. The writer appends the earlier record again if our batch has overwritten it, and then
+starts over.
 
-When a schema is deleted permanently, the highest schema ids are stored too, so that no id is reused. They go into a
-`NOOP` record, which Confluent's registry and Karapace ignore.
+The id of a permanently deleted schema must never be reused. So such a deletion also writes a `NOOP` record with the
+highest schema ids that have been assigned. Confluent's registry and Karapace ignore that record.
 """
 
 from __future__ import annotations
@@ -105,8 +106,8 @@ class Writer:
         those records, as a map from key to value. There are two kinds of conflict, and the other registry wins both:
 
         - Our batch has overwritten one of the other registry's records. This method then writes that record again.
-        - Our batch uses a schema id that the other registry has just given to a different schema. Our registry has then
-          already rejected its own record, on reading that record back.
+        - A record in our batch uses a schema id that the other registry has just given to a different schema. Our
+          registry rejects such a record while reading the topic, so this method only reports the conflict.
         """
         covered = [
             TopicRecord(key, between[key]) for key, value in batch if between.get(key, value) != value and key != _NOOP

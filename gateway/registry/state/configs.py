@@ -21,9 +21,9 @@ IMPORT: Final = "IMPORT"
 FORWARD: Final = "FORWARD"
 MODES: Final = (READWRITE, "READONLY", READONLY_OVERRIDE, IMPORT, FORWARD)
 _ALWAYS_SET: Final = ("", ABOVE_CONTEXTS)
-"""The two scopes that always have settings and a mode: the default schema context, and the level above all contexts.
+"""The two scopes that always have settings and a mode: the default schema context, and the global scope.
 
-Until someone changes their settings or mode, the registry's defaults are reported for them.
+Both scopes report the registry's defaults until someone changes their settings or mode.
 """
 
 
@@ -39,10 +39,9 @@ def level_named(text: str) -> str:
 
 
 def own_config(state: State, scope: str) -> Config | None:
-    """Returns the settings that were set directly on a subject or context, or None if there are none.
+    """Returns the settings of a subject or context, or None if that scope has no settings of its own.
 
-    Inherited settings are left out, except for the compatibility level. If `scope` does not set a level, the result has
-    the inherited level.
+    The result always has a compatibility level, which may be inherited. No other setting in the result is inherited.
     """
     config = state.configs.get(scope, Config() if scope in _ALWAYS_SET else None)
     return None if config is None else replace(config, compatibility_level=state.config_in(scope).compatibility_level)

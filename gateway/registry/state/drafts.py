@@ -47,7 +47,10 @@ class RegisterSchemaRequest(Json):
 
 
 class Draft:
-    """The schema from a request, parsed and in canonical form. Its `version` has no version number or schema id yet."""
+    """The schema from a request, parsed and in canonical form.
+
+    The attribute `version` holds the schema as a `Version` object, whose version number and schema id are still 0.
+    """
 
     def __init__(
         self, state: State, subject: str, request: RegisterSchemaRequest, normalizes: bool, is_new: bool
@@ -154,8 +157,8 @@ class Draft:
 def lenient_draft(state: State, subject: str, request: RegisterSchemaRequest, normalizes: bool) -> Draft:
     """Parses a request's schema for a lookup. The schema need not pass the strict validation for new schemas.
 
-    The function still tries the strict validation first, and falls back to the lenient validation for stored schemas.
-    If the client goes on to register the schema, the result of the strict validation is then already cached.
+    The strict validation is still tried first, so that its result is cached if the client goes on to register the
+    schema. If the strict validation fails, the schema is validated as leniently as a stored schema.
     """
     try:
         return Draft(state, subject, request, normalizes, is_new=True)

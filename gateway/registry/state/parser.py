@@ -38,7 +38,7 @@ references.
 A single schema above the limit is still cached, but evicts all others.
 """
 WEIGHT_MIN: Final = 1024
-"""The minimum size that a parsed schema is counted as in the cache.
+"""In the cache of parsed schemas, each schema counts as at least this many characters.
 
 Even a schema with a very short text takes some memory once it is parsed.
 """
@@ -57,9 +57,11 @@ class Fingerprints(NamedTuple):
     normalized: bytes = b""
     """The hash of the schema's normalized text.
 
-    For an Avro schema, it is computed on demand (see `fields`). For other schemas, it is set only if Karapace may have
-    written the schema. Karapace sorts JSON keys before it stores a schema. So the stored text may match the client's
-    text only after both are normalized.
+    For an Avro schema, this hash is computed on demand (see `fields`).
+
+    Other schemas have this hash only if their stored text looks like the output of Karapace, another schema registry.
+    Karapace sorts a schema's JSON keys before storing the schema. A client's text may then match the stored text only
+    after both texts are normalized.
     """
     resolved: bytes = b""
     """The hash of an Avro schema with its references inlined, which is the form that Java's serializer sends."""
@@ -94,9 +96,9 @@ class Parser:
 
     @contextmanager
     def releasing(self, lock: threading.Condition) -> Iterator[None]:
-        """Lets this thread release `lock` whenever it parses a schema inside the `with` block.
+        """A context manager in which the parser releases `lock` during this thread's slow work, such as parsing.
 
-        The registry's state may therefore change during each parse.
+        Other threads may therefore change the registry's state during any such work.
         """
         self._thread.lock = lock
         try:

@@ -38,9 +38,10 @@ from schemas.levels import Conflict, Level
 from schemas.limits import MAX_INCOMPATIBILITIES
 
 SENTENCES_MAX: Final = 5
-"""How many reasons are given in plain language at the start of the error for an incompatible schema.
+"""Limits the plain-language summary that starts the error for an incompatible schema.
 
-The error's details still list all reasons.
+The summary has at most this many sentences about reserved fields, and at most this many about an earlier version. The
+error's details still list all reasons.
 """
 RESERVED_PROPERTY: Final = "confluent:reserved"
 RESERVED_PREFIX: Final = "$$"

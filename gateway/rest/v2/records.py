@@ -32,9 +32,9 @@ from protocol.records.record import Record
 
 TIMEOUT_MAX_MS: Final = 30_000
 TIMER_S: Final = 0.002
-"""How much too early the event loop's timers may fire.
+"""A margin that is added to a timeout, because the event loop's timers can fire slightly early.
 
-This margin is added to a wait, so that it reaches its deadline.
+Without the margin, a wait could end just before its deadline.
 """
 
 

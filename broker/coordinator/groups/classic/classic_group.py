@@ -88,10 +88,10 @@ class ClassicGroup:
     pending_join_members: dict[str, None] = field(default_factory=dict)
     """The member ids that were issued with MEMBER_ID_REQUIRED and have not joined yet, in order."""
     waiting_joins: dict[int, tuple[JoinGroupRequest, JoinReply]] = field(default_factory=dict)
-    """JoinGroup requests that wait until the coordinator knows whether their senders share an assignor with the group.
+    """The JoinGroup requests that are delayed until the coordinator has learned which assignors the members support.
 
-    After a failover, the coordinator knows only the assignor that the group chose. It learns the other supported
-    assignors when the members rejoin (waiting_joins.py).
+    A new member may join only if it shares an assignor with all members. But after a failover, the coordinator knows
+    only the assignor that the group chose. It learns the other assignors when the members rejoin (waiting_joins.py).
     """
     has_asked_for_protocols: bool = False
     pending_sync_members: dict[str, None] = field(default_factory=dict)
@@ -116,12 +116,16 @@ class ClassicGroup:
     This flag is not stored in the log. After the shard is loaded, the leader is assumed to know its role.
     """
     has_new_member: bool = False
-    """Whether a member has joined since the initial rebalance was last delayed."""
-    awaits_resets: bool = False
-    """Whether the current rebalance waits a little longer after all members have joined.
+    """Whether a member has joined during the current `group.initial.rebalance.delay.ms`.
 
-    This is set for a rebalance that makes the members reload their committed offsets, for example after a log has lost
-    records. The wait lets the members finish any offset reset (`auto.offset.reset`) that is under way.
+    The first rebalance of an empty group waits for that delay. If a member joins meanwhile, the delay is repeated, up
+    to a total time limit.
+    """
+    awaits_resets: bool = False
+    """Whether the current rebalance should give the members time to finish their offset resets (`auto.offset.reset`).
+
+    If a rebalance interrupts a reset, librdkafka may retry the reset afterwards, and skip to the end of the log.
+    `ClassicRebalancer.reload_offsets` sets this flag, and explains when the extra wait applies.
     """
     outdated_reason: str | None = None
     """Why the group needs a new assignment after a static member has rejoined, or None if it needs none.
@@ -198,9 +202,11 @@ class ClassicGroup:
     def is_rebalance_due(self) -> bool:
         """Whether the group must rebalance because a downgrade from a consumer group has left partitions unassigned.
 
-        This must survive a failover, but the group's record has no field for it. So the downgrade writes the record
-        without a state timestamp, and the missing timestamp means True. Kafka stores nothing. After a failover in
-        Kafka, the partitions stay unassigned until a member joins or leaves.
+        A new coordinator must know this after a failover, but the group's record in the log has no field for it. So the
+        downgrade marks the record by leaving out the state timestamp.
+
+        Apache Kafka has no such mark. After a failover in Kafka, the partitions stay unassigned until a member joins or
+        leaves.
         """
         return self.state is GroupState.STABLE and self.is_consumer_group and self.current_state_timestamp_ms is None
 

@@ -1,15 +1,16 @@
 """Rebalances a classic group when its topics get new partitions and the group's leader fails to assign them.
 
-In the classic protocol, the group's leader has to notice new partitions. In Apache Kafka, the partitions otherwise stay
-unread. The leader can miss them in three ways:
+In the classic protocol, the group's leader has to notice new partitions. If the leader misses them, Apache Kafka leaves
+them unread. The leader can miss them in three ways:
 
 - The leader is a static member that restarts and rejoins with an old JoinGroup version. It is not told that it is still
   the leader (KAFKA-13435).
 - A consumer group is downgraded to a classic group without a rebalance. No member is told that it is the leader.
 - The leader's client never checks for new partitions.
 
-If the leader knows its role, the coordinator first gives it time to refresh its metadata. A rebalance before that would
-often be wasted, because the leader would assign only the partitions in its cached metadata.
+The coordinator normally gives the leader time to refresh its metadata. A rebalance before that refresh would often be
+wasted, because the leader would assign only the partitions in its cached metadata. The coordinator skips this wait if
+the leader might not know that it is the leader, as in the first two cases.
 
 A coordinator starts at most one rebalance for each new partition. So an assignor that leaves partitions out on purpose
 cannot cause endless rebalances.
@@ -46,7 +47,10 @@ SCAN_KEY: Final = ("scan-grown-topics",)
 
 @dataclass(slots=True)
 class _Wait:
-    """Tracks how long a stable generation of a group has left new partitions unassigned."""
+    """The time that the coordinator has spent waiting for a group to assign new partitions.
+
+    The time is counted only while the group is stable, and starts from zero with each generation.
+    """
 
     group: ClassicGroup
     generation_id: int
@@ -69,7 +73,8 @@ class GrowthRebalances:
     ) -> None:
         """Creates the watcher for one shard.
 
-        `has_due_commits` says whether a group's initial offsets for new partitions have yet to be written.
+        The coordinator commits offset 0 in newly added partitions on behalf of a group (new_partitions.py).
+        `has_due_commits` takes a group id, and returns True while any of these commits is still missing.
         """
         self._groups = groups
         self._rebalances = rebalances
@@ -171,19 +176,20 @@ class GrowthRebalances:
     def _protect_positions(
         self, wait: _Wait, assigned: Mapping[str, set[int]], now_ms: int
     ) -> CoordinatorResult[None] | None:
-        """Delays a rebalance until the group has a committed offset in each assigned partition, or until a timeout.
+        """Tries to get an offset committed in each of a group's assigned partitions, before the group is rebalanced.
+
+        Returns None when the rebalance may start: all these partitions have a committed offset, or the wait has timed
+        out. Until then, the caller must call again later, and the result contains any offset commits to write.
 
         After a rebalance, a partition without a committed offset is read from `auto.offset.reset`, which can skip
         records. If such a partition is empty, this method commits its start offset. If it has records, this method
         waits for the group to commit.
 
-        Two kinds of group are not delayed, and this method commits nothing for them:
+        For two kinds of group, this method returns None at once:
 
-        - A group that uses the cooperative assignor.
-        - A group that has never committed. If this method committed start offsets for such a group, the group would
-          never advance them. The group would then read from those offsets again after every restart.
-
-        Returns None when the group may rebalance. Otherwise returns a result with any offsets to commit.
+        - A group that uses the cooperative assignor. Its members keep their positions through a rebalance.
+        - A group that has never committed. Such a group would never update an offset that was committed on its behalf,
+          so it would go back to that offset after every restart.
         """
         group, uncommitted = wait.group, self._uncommitted
         if group.protocol_name == COOPERATIVE_ASSIGNOR or not uncommitted.has_commits(group.group_id):

@@ -1,13 +1,16 @@
 """A member of a classic group: its identity, its protocols, and its waiting requests.
 
-The fields of GroupMetadataValue are persistent; `awaiting_join`, `awaiting_sync` and `is_new` are soft state.
-Counterpart: ClassicGroupMember.
+Most of a member's fields are stored in the log, in a GroupMetadataValue record. The fields `awaiting_join`,
+`awaiting_sync` and `is_new` are not stored. Counterpart: ClassicGroupMember.
 
-Consumers exchange their subscriptions and assignments through the coordinator, which reads only part of this metadata.
-It needs the subscribed topics, because offsets of topics in use must not expire or be deleted. It needs the assigned
-and owned partitions, to check that every partition has an owner. All versions of the metadata begin with the fields of
-version 0. So when the coordinator needs only those fields, it parses any version as version 0. Counterpart:
-ConsumerProtocol.
+Consumers exchange their subscriptions and assignments through the coordinator, as encoded metadata. The coordinator
+reads only parts of that metadata:
+
+- The subscribed topics, because offsets of topics in use must not expire or be deleted.
+- The assigned and owned partitions, to check that every partition has an owner.
+
+All versions of the metadata begin with the fields of version 0. When the coordinator needs only those fields, it parses
+any version as version 0. Counterpart: ConsumerProtocol.
 """
 
 from __future__ import annotations

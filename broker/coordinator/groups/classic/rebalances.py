@@ -140,13 +140,13 @@ class ClassicRebalancer:
 
         This is needed when their positions have become invalid, because a log lost records or a topic was recreated.
 
-        A member may be in the middle of an offset reset (`auto.offset.reset`) when the rebalance begins. librdkafka may
-        retry the interrupted reset after the rebalance, and skip to the end of the log. So the join phase is extended
-        by `RESET_WAIT_MS`, which lets the resets finish first.
+        A member with an invalid position may already be resetting that position (`auto.offset.reset`). If the rebalance
+        interrupts the reset, librdkafka may repeat the reset afterwards and skip to the end of the log. So the
+        coordinator extends the join phase by `RESET_WAIT_MS`, to let such resets finish first.
 
-        The exception is a group that has no committed offset for one of its partitions. A member may start at the end
-        of such a partition, and would miss the records written during the extra wait. For that group, the join phase is
-        not extended.
+        The join phase is extended only if the group has a committed offset for each of its partitions. Without a
+        committed offset, a member may start at the log end after the rebalance. A longer rebalance would make that
+        member skip more records.
         """
         group.awaits_resets = True
         return self.prepare_rebalance(group, reason, now_ms)

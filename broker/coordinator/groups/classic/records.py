@@ -1,5 +1,7 @@
-"""The records of classic groups in `__consumer_offsets`, as metadata.version 4.3 has them. Counterpart:
-GroupCoordinatorRecordHelpers."""
+"""Builds the records that store classic groups in `__consumer_offsets`.
+
+Counterpart: GroupCoordinatorRecordHelpers.
+"""
 
 from __future__ import annotations
 
@@ -44,12 +46,12 @@ def group_metadata_record(group: ClassicGroup, assignments: Mapping[str, bytes],
 
 
 def replacement_record(group: ClassicGroup, version: int) -> CoordinatorRecord:
-    """Returns the group record to write after a static member of a stable group has got a new id.
+    """Returns the group record to write after a static member has rejoined a stable group with a new member id.
 
-    The member may have restarted with a different subscription, and then the group needs a rebalance
-    (`outdated_reason`). That rebalance must happen even if this coordinator fails first. So the record deliberately
-    keeps the static members' old subscriptions. A new coordinator that loads the record will notice the changed
-    subscription when the member rejoins, and will start the rebalance.
+    If the member's subscription has changed, the group needs a rebalance (`outdated_reason`). But this coordinator
+    could fail before the rebalance. So while a rebalance is needed, the record keeps the old subscription of every
+    static member. After a failure, the next coordinator loads the old subscriptions. When the member rejoins, that
+    coordinator notices the change and starts the rebalance.
     """
     record = group_metadata_record(group, {each.member_id: each.assignment for each in group.members.values()}, version)
     if group.outdated_reason is not None and group.stored is not None:

@@ -6,7 +6,8 @@ The assignment is outdated in two cases:
 - One of the member's topics has an unassigned partition. For example, the partition was added while the group's leader
   was down. If the member is the leader, all topics of the group are checked.
 
-Apache Kafka compares only the protocol's name (KAFKA-12759), so nobody reads the new topic or partition there.
+Apache Kafka detects neither case, because it compares only the protocol's name (KAFKA-12759). With Apache Kafka, the
+new topic or partition therefore stays unread.
 
 The rest of a subscription is not compared, because it changes with every restart: the owned partitions, the generation,
 and the user data of sticky assignors and of Kafka Streams. Only groups of consumers are checked, and metadata that

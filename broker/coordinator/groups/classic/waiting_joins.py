@@ -5,8 +5,9 @@ members support "range" and "sticky", and the group chose "range". After a failo
 "range". Then a client joins that supports only "sticky". Apache Kafka rejects the client with
 INCONSISTENT_GROUP_PROTOCOL, which is fatal.
 
-Here the group rebalances instead, which makes the members send their lists again. The client stays outside the group
-until the lists have arrived, so it can never cause a running member to be rejected.
+Barnabas starts a rebalance instead, which makes the members send their lists again. The new client's JoinGroup waits
+until the lists have arrived. If the new client were admitted without waiting, the coordinator could reject an existing
+member for not supporting "sticky".
 """
 
 from __future__ import annotations

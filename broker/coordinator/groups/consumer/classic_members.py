@@ -77,9 +77,10 @@ class ClassicMembers:
 
         The group needs a common protocol in case it is later downgraded to a classic group.
 
-        A member that was loaded from a classic group's record has only one known protocol, although it may support
-        more. If the request shares no protocol with such a member, it may be too early to reject the request. This
-        method then raises a retriable error. The member is told to rejoin, which makes it send all its protocols.
+        A classic group's record stores only one protocol per member. So a member that was loaded from such a record may
+        support more protocols than the coordinator knows. If the JoinGroup conflicts only with such loaded members, the
+        error is retriable. The coordinator then tells the loaded members to rejoin, which makes them send all their
+        protocols.
         """
         names = [each.name for each in request.protocols]
         if any(group.classic_protocols.get(name, 0) == group.classic_count for name in names):
@@ -151,8 +152,8 @@ class ClassicMembers:
     ) -> CoordinatorResult[None]:
         """Converts a consumer group to a classic group, because all its members now use the classic protocol.
 
-        This happens when a static member restarts with the classic protocol, and it was the last member that used the
-        consumer protocol. If all members already have their target assignment, no rebalance is needed.
+        This happens when the last member with the consumer protocol is a static member, and restarts with the classic
+        protocol. If all members already have their target assignment, no rebalance is needed.
         """
         assert change.present is not None
         is_stable = not (change.has_new_topics or change.has_new_pattern or self._is_assignment_stale(group)) and all(
@@ -178,9 +179,10 @@ class ClassicMembers:
     ) -> tuple[ConsumerMember, ConsumerMember | None]:
         """Finds or creates the member that sent a JoinGroup. Returns (member, stored).
 
-        `member` is the state to which the request's changes will be applied. `stored` is the member that the group has
-        now, or None if the sender is new. For a restarted static member, `member` has the new member id and `stored`
-        has the old one.
+        - `member` is the member to which the caller applies the request's changes.
+        - `stored` is the sender's current entry in the group, or None if the sender is new.
+
+        For a restarted static member, `member` has the new member id and `stored` has the old id.
         """
         instance_id = request.group_instance_id
         holder = None if instance_id is None else group.static_member(instance_id)
@@ -240,8 +242,8 @@ class ClassicMembers:
         """Whether the group needs a new assignment, but has only classic members.
 
         Normally a consumer-protocol heartbeat triggers the new assignment. Classic members send no such heartbeats, so
-        the coordinator tells them to rejoin instead. Apache Kafka does not, and leaves new partitions unassigned until
-        a member joins.
+        the coordinator tells them to rejoin instead. In this situation, Apache Kafka leaves new partitions unassigned
+        until a member joins.
         """
         return group.classic_count == len(group.members) and self._is_assignment_stale(group)
 

@@ -67,9 +67,10 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         records.
         """
         self.resetting_until_ms: dict[str, int] = {}
-        """For each topic that was deleted and recreated, the time until which members may still be resetting their
-        offsets. Until then, the new topic's partitions that have a committed offset are withheld from the members
-        (stale_commits.py). Keyed by topic name, and kept only in memory.
+        """Maps the name of each recreated topic to the end of a short wait. Kept only in memory.
+
+        The wait lets members finish resetting their offsets. During the wait, a partition of the topic is not assigned
+        if the group has a committed offset for it (stale_commits.py).
         """
 
     # ---- records
@@ -189,9 +190,10 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         return _most_wanted(wanted, default)
 
     def topics_after(self, gone: Collection[ConsumerMember], come: ConsumerMember | None = None) -> frozenset[str]:
-        """Returns the topics that the group would subscribe to after `gone` have left and `come` has joined.
+        """Returns the topics that the group would subscribe to after a change of members.
 
-        To describe a member that changes, pass its old state in `gone` and its new state as `come`.
+        `gone` has the members that leave, and `come` is the member that joins. If a member only changes its
+        subscription, pass its old state in `gone` and its new state as `come`.
         """
         if come is not None and _is_same_subscription(gone, come, self):
             return self.topics
@@ -218,11 +220,10 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         return back
 
     def described(self) -> DescribeGroupsResponse.DescribedGroup | None:
-        """Returns the group's entry for DescribeGroups, or None if ConsumerGroupDescribe must be used instead.
+        """Returns the group's entry for DescribeGroups if the consumer protocol is disabled, and otherwise None.
 
-        Kafka describes a consumer group only through ConsumerGroupDescribe. While the consumer protocol is disabled,
-        that API is unavailable, so tools could not show the group at all. This method returns an entry only in that
-        situation.
+        Kafka describes a consumer group only through ConsumerGroupDescribe. That API is unavailable while the consumer
+        protocol is disabled. Without this entry, tools could then not show the group at all.
         """
         if self._settings.serves_consumer_protocol():
             return None
@@ -252,9 +253,9 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
     # ---- request validation
 
     def check_classic_join(self) -> None:
-        """Does nothing, because a consumer group is always open to classic members.
+        """Does nothing, because a classic member may always join a consumer group.
 
-        If the group has members, `ClassicMembers` handles the JoinGroup.
+        The JoinGroup request itself is handled elsewhere: by `ClassicMembers`, unless the group is empty.
         """
 
     def _is_classic(self, member: ConsumerMember) -> bool:
@@ -267,9 +268,10 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
 
 
 def _is_same_subscription(gone: Collection[ConsumerMember], come: ConsumerMember, group: ConsumerGroup) -> bool:
-    """Whether the group certainly keeps the same topics if the members in `gone` leave and the member `come` joins.
+    """Whether the group's subscribed topics are certain to stay the same after a change of members.
 
-    This is a quick check, so False means only that the topics may change.
+    `gone` has the members that leave, and `come` is the member that joins. This is a quick check, so False means only
+    that the topics may change.
     """
     if not gone:
         return not come.pattern and come.topics <= group.subscribers.keys()

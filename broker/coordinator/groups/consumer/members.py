@@ -1,4 +1,4 @@
-"""A member of a consumer group. While the group migrates between protocols, it may use the classic protocol.
+"""A member of a consumer group. The member may use the classic protocol while its group migrates between protocols.
 
 Counterpart: ConsumerGroupMember.
 """

@@ -32,7 +32,10 @@ Hidden: TypeAlias = Callable[[Iterable[str]], frozenset[str]]
 
 MATCHES_PER_SLICE: Final = 200
 REFRESH_MIN_MS: Final = 10_000
-"""The minimum time before the creation of a topic causes a group's regular expressions to be matched again."""
+"""The minimum time between two searches for the topics that match a group's regular expressions.
+
+This limit applies only to searches that are triggered by a new topic.
+"""
 
 
 class PatternSearches:

@@ -36,7 +36,10 @@ class MemberUpdate(NamedTuple):
     """
     after: ConsumerMember
     present: ConsumerMember | None
-    """The member that the group has stored for the sender, possibly under an old id. None for a new member."""
+    """The sender's current entry in the group, or None if the sender is new.
+
+    For a restarted static member, the entry still has the old member id.
+    """
 
     @property
     def has_new_topics(self) -> bool:

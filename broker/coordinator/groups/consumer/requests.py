@@ -1,4 +1,4 @@
-"""Routes the requests of the consumer protocol from the handlers to the shard."""
+"""Passes requests of the consumer group protocol (KIP-848) to the coordinator shard that owns the group."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Types and helpers for the partitions that consumer and share groups assign, grouped by topic id."""
+"""Types and helpers for partition assignments in consumer groups and share groups."""
 
 from __future__ import annotations
 

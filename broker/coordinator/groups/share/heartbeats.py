@@ -37,11 +37,14 @@ SHORT_INTERVAL_MS: Final = 500
 A member receives its partitions in a heartbeat response, so a short interval lets the member start sooner. Apache Kafka
 uses the normal interval here.
 
-An even shorter interval could break a test in Apache Kafka's test suite. The test expects that a member has no share
-session right after its first poll. The member must therefore not get its partitions before that check.
+An even shorter interval could break a test in Apache Kafka's test suite. Right after a member's first poll, that test
+asserts that the member has no share session. The assertion could fail if the member already had its partitions.
 """
 SHORT_INTERVALS_FOR_MS: Final = 3000
-"""How long members get the short heartbeat interval while the share coordinator initializes their partitions."""
+"""The time limit for using `SHORT_INTERVAL_MS` while the share coordinator initializes a group's partitions.
+
+The time counts from the last record that stored the group epoch.
+"""
 
 
 class HeartbeatResult(NamedTuple):
@@ -137,8 +140,9 @@ class _Heartbeat:
         return group.epoch + 1
 
     def _reconcile(self, member: ShareMember, epoch: int) -> ShareMember:
-        """Returns the member with its target assignment as its current assignment. Topics that the member no longer
-        subscribes to are left out.
+        """Returns the member after giving it the partitions of its target assignment.
+
+        Topics that the member no longer subscribes to are left out.
         """
         group = self._group
         target_epoch, target = group.assignment_epoch, group.target.get(member.member_id, NOTHING_ASSIGNED)

@@ -97,12 +97,12 @@ class ShareRequests:
     async def _initialize(self, group_id: str) -> None:
         """Initializes the share state of partitions that have none. After a failure, the next heartbeat retries.
 
-        The group coordinator's log lists which partitions have share state, but the state itself is in the share
-        coordinator's log. A power failure may truncate either log, so the two can disagree:
+        The group coordinator's log has a list of the partitions that have share state. The state itself is in the share
+        coordinator's log. A power failure may truncate either log, with these results:
 
-        - A partition has share state that the group does not list. This method keeps that state.
-        - The group lists a partition whose share state was lost. So after a shard is loaded, this method also checks
-          the listed partitions, and initializes those without state.
+        - A partition has share state, but is missing from the list. This method keeps that state.
+        - A partition is on the list, but its share state is lost. To find such partitions, this method also checks the
+          listed partitions after the group has been loaded. It initializes those without state.
         """
         try:
             async with self._lock(group_id):
@@ -139,11 +139,11 @@ class ShareRequests:
         return await self._call(dict.fromkeys(keys, ReadSummary()))
 
     async def read_batches(self, summaries: Results) -> Results:
-        """Reads the full share state of each partition in `summaries`.
+        """Reads the full share state of partitions, including the delivery state of each batch of records.
 
-        A read request must have a leader epoch. This method sends the epoch from the partition's summary, which is the
-        one that the share coordinator already has. If the request had a newer epoch, the share coordinator would store
-        it, and then reject the partition's leader as outdated.
+        `summaries` is a result of the method `summaries`, and has each partition's stored leader epoch. A read request
+        must name a leader epoch, and this method sends the stored epoch. Sending a newer epoch would do harm: the share
+        coordinator would store that epoch, and then reject the partition's leader as outdated.
         """
         return await self._call({key: Read(summary.leader_epoch) for key, summary in summaries.items()})
 

@@ -29,8 +29,10 @@ class ShareGroup(ModernGroup[ShareMember]):
         super().__init__(group_id)
         self.tracked = StatePartitionMetadata()
         self.is_verified = False
-        """Whether this coordinator has checked that the share coordinator has state for all partitions that the group
-        lists as initialized. Kept only in memory.
+        """Whether the share state of the group's initialized partitions is confirmed to exist.
+
+        The share coordinator may have lost that state. So the group coordinator confirms the state each time after
+        loading the group. This flag is kept only in memory.
         """
         self._covered: Partitions | None = None
 

@@ -8,10 +8,11 @@
 Whenever Apache Kafka can compute the partition counts, this module computes the same ones. That way, this broker and
 Kafka accept each other's internal topics.
 
-This module also handles one case in which Kafka fails: a join that reads only repartition topics. Kafka takes the
-join's partition count from all repartition topics that have an explicit count. That includes topics that the join does
-not read. Kafka fails if these counts differ from each other or from the existing topics. This module then tries again
-with only the join's own topics, as the classic protocol does.
+This module also handles one case in which Kafka fails. The case is a join that reads only repartition topics:
+
+1. Kafka looks at every repartition topic with an explicit partition count, even if the join does not read that topic.
+2. If these counts differ from each other or from the existing topics, Kafka gives up.
+3. This module makes a second attempt, and looks only at the join's own topics. The classic protocol does the same.
 
 The functions have no side effects. Counterparts: InternalTopicManager, RepartitionTopics, CopartitionedTopicsEnforcer,
 ChangelogTopics.
@@ -71,10 +72,12 @@ def layout_of(topology: Topology, existing: Mapping[str, int]) -> TopologyLayout
 def _layout(topology: Topology, existing: Mapping[str, int], *, joins_follow_others: bool) -> TopologyLayout:
     """Computes a topology's task counts and internal topics. Raises `_MismatchError` if partition counts conflict.
 
-    `joins_follow_others` decides how a join gets its partition count if all its inputs are repartition topics:
+    `joins_follow_others` matters only for a join whose inputs are all repartition topics. Such a join takes its
+    partition count from repartition topics that have an explicit count. The flag says which of these topics are
+    considered:
 
-    - True: from every repartition topic in the topology that has an explicit count, as in Kafka.
-    - False: only from the topics that the join reads.
+    - True: all of them in the topology, as in Kafka.
+    - False: only those that the join reads.
     """
     subtopologies = topology.subtopologies.values()
     repartitioned = [topic for each in subtopologies for topic in each.repartition_source_topics]

@@ -26,7 +26,10 @@ class TargetAssignment(NamedTuple):
 
 
 class OtherOwners(NamedTuple):
-    """Predicates that tell whether other members own a task, counting tasks pending revocation."""
+    """Functions that tell whether another member of the group holds a task.
+
+    A member holds a task until it has finished revoking the task.
+    """
 
     run: Callable[[Task], bool]
     hold_in_same_process: Callable[[Task], bool]
@@ -105,8 +108,8 @@ def _with_awaited(granted: Tasks, has: Tasks, wanted: Tasks) -> Tasks:
     `has` is the member's current assignment, `wanted` is its target assignment, and `granted` is the part of the target
     that the member can get now.
 
-    A task may be standby or warm-up in `has`, and active in `wanted`. While the member waits to get that task as an
-    active task, the member keeps the task in its old role.
+    A member may be waiting for an active task that it already holds as a standby or warm-up task. During the wait, the
+    member keeps the task in its old role.
     """
     awaited = wanted.active - granted.active
     return Tasks(granted.active, granted.standby | (has.standby & awaited), granted.warmup | (has.warmup & awaited))

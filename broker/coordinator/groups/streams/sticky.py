@@ -134,9 +134,11 @@ class _Plan:
 
         Members whose process already has the task are skipped. The result is None if no member remains.
 
-        The method starts with the member that has the best copy, and goes through the others in the order of
-        `_state_holders`. A member replaces the current choice only if it has both fewer tasks and a less loaded
-        process.
+        The candidates are tried in the order of `_state_holders`, best copy first. A later candidate wins over the best
+        one so far only if both of these hold:
+
+        - The later candidate has fewer tasks.
+        - Its process is less loaded.
         """
         best = None
         for each in self._state_holders.get(task, ()):

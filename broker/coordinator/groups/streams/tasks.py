@@ -1,7 +1,8 @@
 """Tasks, which a streams group assigns in place of partitions.
 
 A task is a subtopology together with a partition number. The task reads that partition in all of the subtopology's
-source topics. A member holds a task in one of three roles. Counterparts: TaskId, TasksTuple.
+source topics. A member holds a task in one of three roles: active, standby or warm-up. Counterparts: TaskId,
+TasksTuple.
 """
 
 from __future__ import annotations
@@ -28,7 +29,10 @@ class Tasks(NamedTuple):
     standby: frozenset[Task] = frozenset()
     """The tasks whose state the member keeps a copy of."""
     warmup: frozenset[Task] = frozenset()
-    """The tasks whose state the member restores in order to take them over. No assignor of Kafka 4.4 uses this."""
+    """The tasks that the member is preparing to take over, by restoring their state.
+
+    No assignor of Kafka 4.4 assigns warm-up tasks.
+    """
 
     @classmethod
     def of(cls, *roles: Iterable[TaskIds]) -> Tasks:
