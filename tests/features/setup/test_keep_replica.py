@@ -87,7 +87,7 @@ def test_either_side_can_be_kept_while_a_producer_writes(nodes, tmp_path):
 
     # An internal topic: the coordinator serves the kept records.
     text, (show, _, keep_third) = find_remedies(first)
-    assert text.startswith(f"{offsets} has different records") and "orders-0" in text
+    assert text.startswith(f"partition {offsets} has different records") and "orders-0" in text
     shown = first.run(*show, "--table", code=1).stdout
     assert "billing" in shown and "invoice" in shown
     first.run(*keep_third, "--yes")
@@ -95,7 +95,8 @@ def test_either_side_can_be_kept_while_a_producer_writes(nodes, tmp_path):
 
     # The majority.
     text, (show, keep_first, _) = find_remedies(first)
-    assert text.startswith("orders-0 has different records at offset 1: one on brokers 1 and 2, another on broker 3")
+    assert text.startswith("partition orders-0 has different records at offset 1: ")
+    assert "one on brokers 1 and 2, another on broker 3" in text
     rows = [json.loads(each) for each in first.run(*show, code=1).stdout.splitlines()]
     assert [(each["brokers"], each["value"]) for each in rows] == [([1, 2], "<right>"), ([3], "<other>")]
     planned = first.run(*keep_first, "--dry-run")
