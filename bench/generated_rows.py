@@ -7,12 +7,13 @@ from typing import Final
 from bench.perf_tools import PACED, PACED_PER_S, UNBATCHED, UNLIMITED, consume, create_topic, produce
 from bench.row import Figure, Figures, Job, Row, Servers
 from bench.servers import proportional_megabytes, working_cpu_s
-from bench.tool_rows import CPU_TIME, PACED_P50, PACED_P99, READ_RATE, UNBATCHED_RATE, WRITE_RATE
+from bench.tool_rows import CPU_TIME, PACED_P50, READ_RATE, UNBATCHED_RATE, WRITE_RATE
 
 LATENCY_S: Final = 20
 """In a shorter time, one pause of the machine would decide the 99th percentile."""
 RATES_CPU_TIME: Final = "CPU time during the rows with rates"
 MEMORY: Final = "memory of all processes (PSS)"
+PACED_P99: Final = "produce 1 KB at 5,000 per second, p99"
 SYNCED: Final = "synced"
 NOT_SYNCED: Final = "not synced"
 _FLUSH_MESSAGES: Final = {SYNCED: 1, NOT_SYNCED: 2**63 - 1}

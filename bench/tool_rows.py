@@ -16,7 +16,6 @@ CPU_TIME: Final = "CPU time of a round"
 WRITE_RATE: Final = "produce 1 KB, as fast as possible"
 READ_RATE: Final = "consume them"
 PACED_P50: Final = "produce 1 KB at 5,000 per second, p50"
-PACED_P99: Final = "produce 1 KB at 5,000 per second, p99"
 UNBATCHED_RATE: Final = "produce 100 B, unbatched"
 END_TO_END: Final = "end to end, 100 B, mean"
 
@@ -28,7 +27,6 @@ _FIGURES: Final = {
     READ_RATE: _RATE,
     UNBATCHED_RATE: _RATE,
     PACED_P50: _LATENCY,
-    PACED_P99: _LATENCY,
     END_TO_END: _LATENCY,
 }
 
@@ -39,8 +37,8 @@ def _measure(job: Job) -> Figures:
     before_s = working_cpu_s(job.server)
     figures = {WRITE_RATE: produce(job, wide, many, UNLIMITED)[0]}
     figures[READ_RATE] = consume(job, wide, many)
-    paced = produce(job, wide, int(10_000 * job.scale), PACED)
-    _, figures[PACED_P50], figures[PACED_P99] = paced
+    # The p99 is left out, because it varies severalfold between rounds, and this benchmark has no control.
+    _, figures[PACED_P50], _ = produce(job, wide, int(10_000 * job.scale), PACED)
     figures[UNBATCHED_RATE] = produce(job, narrow, 4 * few, UNBATCHED)[0]
     figures[END_TO_END] = measure_end_to_end_ms(job, narrow, few)
     figures[CPU_TIME] = working_cpu_s(job.server) - before_s
