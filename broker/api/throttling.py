@@ -5,8 +5,8 @@ throttle time is the longest of three delays: one from the byte rate quota, one 
 controller sets for a forwarded request. Requests between nodes are exempt.
 
 The request quota limits the time that the event loop spends on a client's requests, so 100 % is one fully busy loop. A
-request is timed until its response is ready. Waiting and sending do not count. Decoding counts, except for a request
-without records that is larger than `LONG_REQUEST_BYTES`.
+request is timed until its response is ready. Waiting and sending do not count. Decoding counts, unless it is spread
+over several loop iterations (see `LONG_REQUEST_BYTES` in dispatch.py).
 
 `Dispatcher` uses this module only while quotas are set. Counterpart: RequestHandlerHelper, and the throttling of
 Produce and Fetch in KafkaApis.

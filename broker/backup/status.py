@@ -43,8 +43,10 @@ class Instant(NamedTuple):
 
 
 class CheckResult(msgspec.Struct, frozen=True):
-    """What the backup's checks have found so far. A new backup coordinator continues from these findings, and so does a
-    broker that checks its final backup point at shutdown.
+    """What the checks of the backup have found so far.
+
+    When a broker becomes the backup coordinator, it takes over these findings. A stopping broker also uses them if it
+    checks the backup during its shutdown (final_point.py).
     """
 
     damage: str = ""
@@ -62,8 +64,9 @@ Verdict = tuple[State, str]
 
 class Evidence(NamedTuple):
     check: CheckResult
-    """What the periodic checks of the backup have found. If the store has been replaced since the latest backup point,
-    that counts as damage.
+    """What the periodic checks of the backup have found.
+
+    Damage is also recorded here if the backup URL suddenly leads to different storage, such as another bucket.
     """
     failure: Verdict | None = None
     """Why the last attempt to bring the backup up to date failed."""
@@ -72,17 +75,23 @@ class Evidence(NamedTuple):
     stale: str = ""
     """A description of the partitions whose newest records may be missing from the latest backup point."""
     reported: Verdict | None = None
-    """The backup state to report until this broker has made and checked a backup point itself.
+    """The last known state of the backup, with its reason. Normally this state comes from the backup coordinator.
 
-    This is either the state that this broker reported earlier, or the state received from the backup coordinator.
+    If this broker becomes the backup coordinator, it keeps the last known state at first. The field becomes None once
+    this broker has updated and checked the backup itself.
     """
     stalled_s: float = 0.0
-    """How long the backup service has been without a successful attempt to update the backup, or 0 if that time is
-    still normal. This detects a store that hangs, since a hanging store raises no error.
+    """For how many seconds this broker's backup service has made no progress. A gap of a few backup intervals is
+    tolerated, and is given as 0.
+
+    On the backup coordinator, progress is a successful update of the backup. On other brokers, progress is receiving
+    the backup coordinator's status. This field reveals backup storage that hangs without raising an error.
     """
     rejected: str = ""
-    """A description of the partitions that may be backed up from the wrong replica. Their replicas had diverged, and
-    the backup may not yet have the replica that was chosen to be kept.
+    """A description of the partitions for which the backup may hold the wrong records.
+
+    When a partition's replicas diverge, one replica is chosen and the others are rejected. The backup may hold a
+    rejected replica's records until the chosen replica's records are uploaded.
     """
 
 
@@ -121,20 +130,22 @@ class BackupStatus(msgspec.Struct, frozen=True):
     is_owner: bool = False
     """Whether this cluster has confirmed that it owns the backup."""
     shares_segments: bool = False
-    """Whether another cluster owns the backup and reads the same remote segments as this one. That happens if the other
-    cluster was restored or copied from this one.
+    """Whether this cluster shares its remote segments with another cluster that owns the backup.
+
+    For example, a second cluster is restored from the backup and takes the backup over. Both clusters then read the
+    same remote segments. A copy of this cluster's directories can have the same effect.
     """
     proven_point: int = 0
     """The number of the latest backup point that a check has found fully restorable. It is 0 if there is no such point,
     or if damage has been found since."""
     proven_ms: int = -1
-    """When the latest check of the backup that found no damage began, by the wall clock."""
+    """The wall-clock start time of the backup's latest successful check. A successful check finds no damage."""
     age_ms: int = -1
     proven_age_ms: int = -1
-    """The time since the latest check of the backup that found no damage began, measured by the monotonic clock."""
+    """The time since the start of the backup's latest successful check, by the monotonic clock. -1 if there is none."""
     unproven_ms: int = -1
-    """The time since the last successful check of the backup began. If no check has succeeded, this is the time since
-    this process started.
+    """The time since the start of the backup's latest successful check. If no check has succeeded, this is the time
+    since the start of this process.
     """
     check: CheckResult = CheckResult()
     backup_id: Uuid = ZERO_UUID

@@ -1,7 +1,8 @@
 """EndTxn (API key 26), versions 0-5: commits or aborts a transaction.
 
-The response is sent once the decision is committed; the markers are written afterwards. From version 5 it carries the
-producer id and epoch of the next transaction (KIP-890). Counterpart: KafkaApis.handleEndTxnRequest.
+The response is normally sent as soon as the coordinator's decision is replicated, without waiting for the markers. With
+flush.messages=1, the response may also wait for the markers and for disk syncs. From version 5, the response carries
+the producer id and epoch of the next transaction (KIP-890). Counterpart: KafkaApis.handleEndTxnRequest.
 """
 
 from __future__ import annotations

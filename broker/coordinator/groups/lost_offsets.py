@@ -3,14 +3,16 @@
 For example, a group has committed offset 100, and a power failure shortens the log to 90. New records get the offsets
 from 90 on, so the group has to continue at 90. `broker/metadata/losses.py` announces such losses.
 
-Stored offsets: an offset is from before a loss if its commit time is not later than the time of the loss. This must
-work even if the clock is behind. So a commit after a loss always gets a later time than the loss. A background sweep
-stores the corrected offsets. Until the sweep has finished, offsets are also corrected whenever they are read.
+Stored offsets: an offset that was committed before the loss may have to be moved back. The coordinator recognizes such
+an offset by its commit time. If the coordinator's clock is behind, a new commit could look older than the loss. So a
+new commit always gets a time after the loss. A background sweep stores the corrected offsets. Until the sweep has
+finished, offsets are also corrected whenever they are read.
 
 Incoming commits: a consumer that keeps running through the loss still has position 100 in memory, and may commit it
-later. So commits are checked for one day after the loss. An old position is recognized by its old leader epoch. Many
-clients send no epoch, so their classic group may have to rebalance (loss_rebalances.py). Every commit from the
-generation before that rebalance then counts as an old position.
+later. So commits are checked for one day after the loss. An old position is recognized by its old leader epoch. But
+many clients send no epoch. For a classic group of such clients, the coordinator may force a rebalance
+(loss_rebalances.py). The members then read the corrected offsets and start a new generation. A commit from an earlier
+generation counts as an old position.
 """
 
 from __future__ import annotations
@@ -43,18 +45,18 @@ SWEEP_KEY: Final = ("move-offsets-back",)
 EXPIRY_KEY: Final = ("forget-losses",)
 RETRY_MS: Final = 1000
 OLD_POSITIONS_MAX: Final = 10_000
-"""The maximum number of entries in `LostOffsets._old_positions`, which remembers consumer positions from before a log
-lost records.
+"""The maximum number of entries in `LostOffsets._old_positions`.
 
-At the limit, the oldest entry is dropped. The group's next commit in that partition may then be mistaken for an old
-position, and be moved back. This can repeat records, but never skips any.
+After a partition has lost records, a group's first commit there may be an outdated position. An entry remembers that
+first commit. At the limit, the oldest entry is dropped. The group's next commit then looks like a first commit again,
+and may be moved back by mistake. The group may read some records twice, but never skips any.
 """
 POLL_INTERVAL_MS: Final = 300_000
-"""For how long after a log has lost records a commit without a generation is assumed to come from a consumer.
+"""How long the coordinator expects outdated positions from consumers that use `assign()`, after a loss of records.
 
-Such a commit comes either from a consumer that uses `assign()` or from an admin tool. A consumer may still have its
-position from before the loss, so its commit may have to be moved back. After this time, the coordinator assumes an
-admin tool.
+Such a consumer commits without a generation, and so does an admin tool. The coordinator cannot tell these commits
+apart. During this time it assumes a consumer, and may move the committed offset back. Afterwards it assumes an admin
+tool.
 """
 NO_EPOCH: Final = -1
 LATEST: Final = -1
@@ -89,12 +91,13 @@ class LostOffsets:
         commits that are stored below that offset were accepted before the shard knew of the loss.
         """
         self._old_positions: OrderedDict[OffsetKey, int] = OrderedDict()
-        """For each group and partition, a committed offset that is assumed to be from before the log lost records.
+        """For each group and partition, an offset that is assumed to be the consumer's position from before a loss of
+        records.
 
         Normally a commit's leader epoch shows whether its position is old, but some clients always send epoch 0. For
-        such a client, the first commit beyond the log's new end is assumed to be old. For example, the log was
-        shortened to 90, and the client commits 100. That commit is moved back to 90, and 100 is remembered here.
-        Further commits of 100 are moved back too. A commit of 101 is stored unchanged.
+        example, the log is shortened to 90, and such a client then commits 100. This is the client's first commit
+        beyond 90, so 100 is remembered here as the old position. The commit is moved back to 90, and so are repeated
+        commits of 100. A later commit of 101 differs from the old position, so it is stored unchanged.
         """
         self._is_sweeping = False
         self._is_sweep_due = False
@@ -180,9 +183,12 @@ class LostOffsets:
     def _was_moved_back(self, key: OffsetKey) -> bool:
         """Whether a committed offset seems to have been moved back already, after its partition lost records.
 
-        That is assumed if the offset equals the log's end after the loss, and was stored after the loss. The check
-        matters after a failover: the previous coordinator may have moved the offset back, but stopped before it
-        rebalanced the group.
+        For example, the log was shortened to 90. An offset counts as moved back if it is exactly 90 and was stored
+        after the loss.
+
+        A group that has read lost records may need a rebalance to reset its members' positions. The previous
+        coordinator may have moved the offset back, and then stopped before that rebalance. This check lets the new
+        coordinator still recognize such a group.
         """
         return any(
             each.committed_offset == loss.end_offset >= 0 and each.commit_timestamp_ms > loss.time_ms
@@ -266,7 +272,7 @@ class LostOffsets:
             self.losses.report(Adjustment.OFFSET, _describe(key, offset, loss.end_offset))
 
     def _predates(self, group_id: str, generation: int, loss: Loss) -> bool:
-        """Whether the group has been in `generation` ever since before the log lost records (`loss`)."""
+        """Whether `generation` is the group's current generation, and began before the log lost records (`loss`)."""
         group = self._classic.groups.get(group_id)
         if group is None or generation != group.generation_id:
             return False

@@ -128,8 +128,9 @@ class CoordinatorRuntime(Generic[S]):
     ) -> None:
         """Runs an operation on the partition's shard. The operation's records may belong to a `transaction`.
 
-        `complete` is called once, and must not start another operation. It gets the reply when all state that the reply
-        shows is committed. Or it gets one of these errors:
+        `complete` is called once, and must not start another operation. On success, `complete` gets the operation's
+        reply. The reply is held back until the records that the operation wrote or read are committed. On failure,
+        `complete` gets one of these errors:
 
         - an error from the operation or from the append
         - NOT_COORDINATOR or UNKNOWN_SERVER_ERROR

@@ -1,7 +1,7 @@
 """The coordinators' interface to their log, which is a partition of an internal topic that this node leads.
 
-Every call takes the leader epoch that the caller expects, and fails with NOT_LEADER_OR_FOLLOWER once the partition has
-a different epoch.
+Methods that read or change the log take the leader epoch that the caller expects. They fail with NOT_LEADER_OR_FOLLOWER
+once the partition has a different epoch.
 
 Listeners get each high watermark together with the leader epoch in which it was reached. Suppose that a coordinator
 appends a record at offset 50, and this broker loses leadership before the record is committed. As a follower, the

@@ -1,9 +1,12 @@
 """Metadata publishers that tell the coordinators about deleted topics and about new leaders in their internal topics.
 
-The order of the publishers matters. `ResignationPublisher` runs before the replica manager gets a metadata change. That
-way, pending requests fail before the log can be truncated or follow another leader. `ElectionPublisher` runs after the
-replica manager, so that this broker already leads the log from which a shard is loaded. Counterpart:
-BrokerMetadataPublisher.updateCoordinator.
+The order of the publishers matters:
+
+1. `ResignationPublisher` unloads the shards that this broker no longer leads, which fails their pending requests.
+2. The replica manager gets the metadata change. Only now may it truncate those shards' logs or fetch from a new leader.
+3. `ElectionPublisher` loads the shards that this broker has gained. By now, this broker leads their logs.
+
+Counterpart: BrokerMetadataPublisher.updateCoordinator.
 """
 
 from __future__ import annotations

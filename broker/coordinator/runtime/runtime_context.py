@@ -46,7 +46,10 @@ class RuntimeSettings:
     load_buffer_bytes: int
     compression: int = 0
     is_compacted: bool = True
-    """Whether the last record of each key is enough to load a shard."""
+    """Whether each record replaces all earlier records with the same key, as in a compacted topic.
+
+    If so, the replaced records may be skipped when a shard is loaded.
+    """
 
 
 @dataclass(slots=True, eq=False, repr=False)

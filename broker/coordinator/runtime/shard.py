@@ -50,10 +50,11 @@ class EncodedRecords(msgspec.Struct):
 class CoordinatorResult(msgspec.Struct, Generic[T], eq=False):
     """The result of an operation on a shard: a reply, and the records to append.
 
-    `saw` names the groups or transactional ids whose state the reply shows. The reply is sent only when their records
-    are committed. With `saw=None`, this applies to all groups or ids of the shard. With `saw=()`, it applies to none.
+    A reply must not show uncommitted state. So `saw` names the groups or transactional ids that the reply shows, and
+    the reply waits until their records are committed. `saw=None` names every group or id of the shard, and `saw=()`
+    names none.
 
-    With `is_atomic`, the records go into one batch. Otherwise they may be split into several.
+    With `is_atomic`, `records` go into one batch. Otherwise they may be split into several batches.
     """
 
     reply: T
@@ -74,7 +75,9 @@ class CoordinatorResult(msgspec.Struct, Generic[T], eq=False):
 class TransactionContext(NamedTuple):
     """The producer transaction that an operation's records belong to.
 
-    `guard` is None if the log already has records of that transaction.
+    `guard` is a token that shows that the transaction coordinator has verified the transaction (KIP-890). The log
+    requires this token for the transaction's first append. `guard` is None for later appends, or if verification is
+    disabled.
     """
 
     producer_id: int

@@ -89,10 +89,10 @@ def _may_be(transaction: Transaction, expected: ProducerIdAndEpoch) -> bool:
 
 
 def _is_next(transaction: Transaction, producer: ProducerIdAndEpoch) -> bool:
-    """Whether `producer` has the next transaction's id and epoch while the current transaction is still completing.
+    """Whether `producer` is the producer id and epoch for the next transaction, while `transaction` is still ending.
 
-    A request with that identity has to wait until the markers are written. The next transaction uses the next epoch, or
-    a new producer id if the old id has run out of epochs.
+    A transaction is ending from the decision to commit or abort until its markers are written. During that time,
+    requests for the next transaction have to wait.
     """
     return transaction.state.is_prepared and (producer.producer_id, producer.epoch) == identity_when_complete(
         transaction

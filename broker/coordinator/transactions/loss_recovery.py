@@ -10,9 +10,11 @@ recovers as follows:
   the producer. The next producer gets a new id, and so cannot commit old records by accident.
 - It sends no markers for a retired id. A marker ends whichever transaction the producer has open in a partition. That
   transaction may be newer than the one that the shard remembers.
-- Instead, each partition's leader asks the coordinator how to end its open transactions (open_transactions.py). For
-  each producer, the shard stores a `Commit` that says which records the last commit included. An open transaction is
-  committed only if that `Commit` covers it.
+- Instead, each partition's leader asks the coordinator how to end its open transactions (open_transactions.py). A
+  transaction may have committed and still look open, because the partition lacks its marker. To recognize that case,
+  the shard stores a `Commit` that identifies the records of each producer's last committed transaction. The leader is
+  told to commit if the open transaction matches that `Commit`. Otherwise the leader is told to abort. (For an
+  exception, see `_is_commit_without_evidence`.)
 
 The recovery needs only the log and the metadata. So if it is interrupted, the next coordinator continues it.
 """
@@ -49,10 +51,9 @@ class LossRecovery:
         self.to_retire: dict[str, None] = {}
         self.to_abort: dict[str, None] = {}
         self._marked: set[str] = set()
-        """The transactional ids in `to_retire` that no longer wait for commit markers.
+        """The transactional ids in `to_retire` whose commit marker has reached all partitions of the transaction.
 
-        An id whose transaction was being committed cannot be fenced until every partition has the commit marker. The id
-        is added here at that point.
+        An id in PREPARE_COMMIT must be in this set before its producer can be fenced.
         """
         self._is_loaded = False
 
@@ -93,11 +94,11 @@ class LossRecovery:
         return _is_commit_without_evidence(transaction)
 
     def _wait_for_markers(self, transaction: Transaction, commit: Commit) -> None:
-        """Polls the partitions of a committed transaction until all have written the commit marker.
+        """Starts polling the partitions of a committed transaction, until none of them has the transaction open.
 
-        A partition that lacks the marker learns the outcome from the `Commit` that the shard has stored. The shard
-        keeps only the last `Commit` of each transactional id, so the next producer's commit would overwrite it.
-        Therefore the id gets no new producer until the polling has ended.
+        While the transaction is open in a partition, the leader needs the stored `Commit` to learn the outcome. The
+        shard keeps only one `Commit` per transactional id, and would overwrite it if a new producer committed. So no
+        new producer may use the transactional id until the polling has ended.
         """
 
         def accept(found: CheckResult) -> bool:
@@ -158,10 +159,11 @@ class LossRecovery:
 
 
 def _is_commit_without_evidence(transaction: Transaction) -> bool:
-    """Whether the transaction is in PREPARE_COMMIT but has no stored `Commit` that says which records it includes.
+    """Whether the transaction is in PREPARE_COMMIT but has no stored `Commit` that identifies its records.
 
-    Apache Kafka, older releases and transaction.version 0 store no `Commit`. Such a transaction is completed with
-    ordinary commit markers. Some partitions may have their marker already, so an abort could leave it half committed.
+    Apache Kafka, older releases and transaction.version 0 store no `Commit`. The recovery must not abort such a
+    transaction, because some of its partitions may have a commit marker already. So the shard completes the transaction
+    by sending ordinary commit markers.
     """
     return transaction.state is TransactionState.PREPARE_COMMIT and transaction.last_commit is None
 

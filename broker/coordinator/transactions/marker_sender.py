@@ -75,8 +75,10 @@ _STATUS_BY_ERROR: Final = {
     ErrorCode.INVALID_PRODUCER_EPOCH: MarkerStatus.REFUSED,
     ErrorCode.TRANSACTION_COORDINATOR_FENCED: MarkerStatus.REFUSED,
 }
-"""Maps an error code in a WriteTxnMarkers response to the marker's status. All other errors are retried, although they
-are fatal in Kafka.
+"""Maps an error code in a WriteTxnMarkers response to the marker's status.
+
+If an error code is not in this table, the marker is sent again. Kafka retries only certain errors, and treats
+unexpected errors as fatal.
 """
 
 
@@ -325,7 +327,12 @@ class MarkerSender:
     def _handle_errors(
         self, entry: MarkerEntry, errors: MarkerErrors, synced: Set[TopicPartition]
     ) -> Set[TopicPartition]:
-        """Retries or cancels the entry's failed markers, and returns the partitions that have the marker."""
+        """Handles each partition's result for the marker in `entry`. Returns the partitions that succeeded.
+
+        The marker is normally sent again to the partitions that failed. But a partition may reject the marker because
+        of an outdated epoch. The coordinator then stops sending this transaction's markers, unless the coordinator
+        epoch has risen in the meantime.
+        """
         pending = entry.pending
         written: set[TopicPartition] = set()
         again: list[TopicPartition] = []
@@ -376,10 +383,10 @@ class _MarkerQueue:
             self._task = asyncio.get_running_loop().create_task(self._run())
 
     def take_if(self, condition: Callable[[MarkerEntry], bool]) -> list[MarkerEntry]:
-        """Removes and returns the queued markers that meet a condition, such as belonging to another leader now.
+        """Removes and returns the queued markers that meet `condition`, for example because their leader has changed.
 
-        If all markers in the request in flight meet the condition too, that request is cancelled. Otherwise they could
-        wait for a broker that never responds.
+        A request may be in flight to the broker. If every marker in that request meets `condition`, the request is
+        cancelled and its markers are retried later. This keeps them from waiting for a broker that may never respond.
         """
         taken = [entry for entry in self._queue if condition(entry)]
         if taken:

@@ -44,7 +44,10 @@ CALL_TIMEOUT_S: Final = 5.0
 
 
 class PartitionChecks:
-    """Checks and syncs a transaction's partitions at their leaders, for the coordinator (implements Partitions)."""
+    """Lets the coordinator ask partition leaders where a transaction begins in their logs.
+
+    The coordinator can also ask the leaders to sync those logs to disk. This class implements `Partitions`.
+    """
 
     def __init__(
         self,
@@ -55,8 +58,10 @@ class PartitionChecks:
         losses: Losses,
         is_synced: Callable[[str], bool] | None,
     ) -> None:
-        """Creates the checker. The function `is_synced` says whether a topic has flush.messages=1. If `is_synced` is
-        None, nothing is synced.
+        """Creates the checker.
+
+        The function `is_synced` says whether a topic has flush.messages=1. Transactions that write to such a topic wait
+        for disk syncs. Pass None to turn off these syncs for all transactions.
         """
         self._node_id = node_id
         self._replicas = replicas

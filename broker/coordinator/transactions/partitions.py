@@ -24,8 +24,8 @@ class Partitions(Protocol):
     def can_recover(self) -> bool:
         """Whether all unfenced brokers support the recovery of transactions after a log has lost records.
 
-        A broker with this support reports its open transactions, and ends the ones that would otherwise stay open
-        forever.
+        A broker with this support can tell a coordinator which transactions are open in the broker's partitions. If a
+        loss would leave such a transaction open forever, the broker also ends the transaction.
         """
         ...
 
@@ -57,10 +57,11 @@ class Partitions(Protocol):
     def check(
         self, producer_id: int, partitions: Collection[TopicPartition], *, syncs: bool
     ) -> ResultOrFuture[CheckResult]:
-        """Returns the producer's open transactions in these partitions, as reported by their leaders.
+        """Asks the leaders of `partitions` whether the producer has an open transaction there. Returns an
+        `OpenTransaction` for each partition where it does.
 
         If `syncs` is set, the leaders first sync the partitions to disk. This method makes one attempt, and returns
-        None if that fails. It never raises.
+        None if the attempt fails. It never raises.
         """
         ...
 

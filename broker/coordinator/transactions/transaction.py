@@ -1,10 +1,13 @@
 """The state of one transactional id, and the ways in which it may change.
 
-    .---- add partitions -----------.            .--- all markers are written ---.
-    |                               v            |                               v
-  EMPTY, COMPLETE_* --------------> ONGOING --> PREPARE_COMMIT, PREPARE_ABORT --> COMPLETE_COMMIT, COMPLETE_ABORT
-    ^  |                                         ^                               |
-    |  '-- abort without partitions (version 2) -'        init producer id ------' (to EMPTY)
+    State                        Event                                   Next state
+    EMPTY, COMPLETE_*            InitProducerId                          EMPTY
+    EMPTY, COMPLETE_*, ONGOING   partitions are added                    ONGOING
+    ONGOING                      commit                                  PREPARE_COMMIT
+    ONGOING                      abort                                   PREPARE_ABORT
+    EMPTY, COMPLETE_*            abort (only in transaction version 2)   PREPARE_ABORT
+    PREPARE_COMMIT               all markers are written                 COMPLETE_COMMIT
+    PREPARE_ABORT                all markers are written                 COMPLETE_ABORT
 
 A Transaction is immutable. Each change is a function that returns the next state, and that state takes effect only once
 it is in the log. So a change whose record could not be appended has no effect. Counterpart: TransactionMetadata,
@@ -139,7 +142,7 @@ def new_transaction(transactional_id: str, producer_id: int, timeout_ms: int, no
 
 
 def _next_state(transaction: Transaction, now_ms: int, **changes: object) -> Transaction:
-    """Applies the changes of a transition, and sets the two fields that every transition sets."""
+    """Returns a copy with `changes` applied. Also sets `previous_producer_id` and `last_update_ms`."""
     return replace(transaction, previous_producer_id=transaction.producer_id, last_update_ms=now_ms, **changes)
 
 

@@ -26,9 +26,10 @@ FLEXIBLE_VALUE_TRANSACTION_VERSION: Final = 1
 
 
 class OwnRecord(CoordinatorRecord):
-    """A record that this coordinator has made, with the Transaction that it stores.
+    """A record that this coordinator has made, together with the Transaction from which it was made.
 
-    Replay takes that Transaction instead of rebuilding it, which also keeps the fields that version 0 cannot store.
+    When the shard replays the record, it uses `transaction` directly and need not convert the record back. Converting a
+    version 0 record back would also lose the fields that this version cannot store.
     """
 
     transaction: Transaction
@@ -95,7 +96,10 @@ def transaction_of(transactional_id: str, value: TransactionLogValue) -> Transac
 
 @lru_cache(maxsize=128)
 def _partitions_schema(partitions: frozenset[TopicPartition]) -> list[TransactionLogValue.PartitionsSchema]:
-    """Groups partitions for a record. The result is cached, because a transaction's decision repeats its partitions."""
+    """Groups partitions by topic, in the form that a `__transaction_state` record stores.
+
+    The result is cached, because a transaction's PREPARE record lists the same partitions as its last ONGOING record.
+    """
     return [
         TransactionLogValue.PartitionsSchema(topic=topic, partition_ids=indexes)
         for topic, indexes in by_topic(partitions).items()

@@ -3,11 +3,18 @@
 The log stores the Transaction of each id, and `hard_state` returns all of these Transactions. The progress of writing
 markers is kept only in memory.
 
-A prepared transaction is completed in three steps: its record is committed, its markers are written, and a completion
-record is appended. After the shard is loaded, the coordinator starts again from the first step. Markers are never sent
-before the decision is committed, because they cannot be taken back. Transactions whose last markers are confirmed
-together share a batch for their completion records, unless they wait for syncs. Counterpart: TransactionStateManager,
-and half of TransactionCoordinator.
+After the decision to commit or abort, a transaction is completed in three steps:
+
+- The record of the decision is committed. This step comes first, because markers cannot be taken back.
+- The markers are written.
+- A completion record is appended.
+
+After the shard is loaded, each decided but incomplete transaction starts again from the first step.
+
+If several transactions finish the second step at the same time, their completion records share a batch. A transaction
+that needs disk syncs does not join that batch.
+
+Counterpart: TransactionStateManager, and half of TransactionCoordinator.
 """
 
 from __future__ import annotations
@@ -430,10 +437,11 @@ class TransactionShard:
             self._markers.send(pending)
 
     def _unsynced(self, partitions: Iterable[TopicPartition]) -> list[TopicPartition]:
-        """Returns those of `partitions` in which the transaction's last record may not be on disk yet.
+        """Returns those of `partitions` that may still need a disk sync before a transaction's completion can continue.
 
-        Call this only after that record is replicated, and only for a transaction that needs disk syncs
-        (`Partitions.needs_sync`).
+        Each step of the completion writes records: first the decision, then the markers, then the completion record.
+        Call this method only after the current step's records are replicated. The transaction must be one that needs
+        disk syncs (`Partitions.needs_sync`).
         """
         is_synced = self._partitions.is_synced_and_replicated
         return [each for each in partitions if not is_synced(each)]
@@ -573,10 +581,13 @@ class TransactionShard:
 def _reply_from_memory(transactional_id: str, reply: T, errors: Iterable[ErrorCode]) -> CoordinatorResult[T]:
     """Builds the result of an operation that writes no record.
 
-    If one of `errors` is fatal for the producer, this broker first confirms that it is still the coordinator. Suppose
-    that this broker's disk hangs or its network fails, and another broker becomes the coordinator without this broker
-    noticing. The producer's partitions are added at the new coordinator, but its EndTxn still comes to this broker,
-    which does not know the transaction. Kafka responds with a fatal error then, which stops the application.
+    If one of `errors` is fatal for the producer, this broker confirms that it is still the coordinator before it
+    replies. A fatal error stops the application, so the error must not come from outdated state.
+
+    For example, this broker's disk hangs or its network fails. Another broker becomes the coordinator, and this broker
+    does not notice. A producer's transaction begins at the new coordinator, but its EndTxn still comes to this broker.
+    This broker does not know the transaction. Without the confirmation, it would reply with a fatal error, as Kafka
+    does.
     """
     return CoordinatorResult(reply, saw=(transactional_id,), checks_leadership=not _NOT_FATAL.issuperset(errors))
 

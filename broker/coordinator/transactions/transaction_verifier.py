@@ -43,8 +43,10 @@ _NOTHING_TO_VERIFY: Final = VerificationResult({}, {})
 
 @dataclass(eq=False, repr=False)
 class TransactionVerifier:
-    """Asks a transaction's coordinator whether the transaction is open, before its first append to a partition
-    (implements Verifier)."""
+    """Asks the transaction coordinator whether a transaction is open (implements Verifier).
+
+    A partition leader asks before it appends the transaction's first records to the partition.
+    """
 
     _replicas: ReplicaManager
     _coordinators: AddPartitionsToTxnManager

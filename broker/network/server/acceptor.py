@@ -21,16 +21,18 @@ BATCH_MAX: Final = 128
 also the smallest default length of the kernel's accept queue on any system.
 """
 UNOPENED_MIN: Final = 8
-"""How many connections the acceptor may accept in one batch even if the server has used up its share of file
-descriptors. The server closes connections that it has no room for, without serving them."""
+"""How many connections the acceptor may accept at a time while the server has no room for more connections.
+
+The server rejects the surplus connections by closing them. A connection counts against this number from the time that
+it is accepted until it is handed to the server.
+"""
 
 ProtocolFactory = Callable[[], asyncio.BaseProtocol]
 
 
 class Acceptor:
     def __init__(self, backlog: int, monotonic: Callable[[], float], find_room: Callable[[], int]) -> None:
-        """Creates the acceptor. `find_room` returns the number of further sockets for which the server has file
-        descriptors."""
+        """Creates the acceptor. `find_room` returns how many more connections the server's limits allow."""
         self._loop = asyncio.get_running_loop()
         self._batch_size = min(backlog, BATCH_MAX)
         self._monotonic = monotonic

@@ -39,8 +39,10 @@ class Admission:
         byte."""
         self._handshakes = handshakes
         self.queue_key: Hashable = None
-        """Selects the queue in which this connection's TLS handshake waits to run. Other nodes have different queues
-        from clients."""
+        """Selects the queue in which this connection's TLS handshake waits to run.
+
+        Each listener has two queues: one for the cluster's nodes, and one for clients.
+        """
         self._step: Callable[[], None] | None = None
         """The pending step of the TLS handshake, if one is waiting to run."""
         self._throttle: asyncio.TimerHandle | None = None

@@ -101,7 +101,10 @@ class HandshakeQueue:
                 del self._queues[queue_key]
 
     def count_overloaded(self) -> int:
-        """Returns the number of handshakes in queues whose oldest entry has waited for `OVERLOAD_AFTER_S`."""
+        """Returns the total number of handshakes in all overloaded queues.
+
+        A queue is overloaded once its oldest handshake has waited for at least `OVERLOAD_AFTER_S` seconds.
+        """
         now_s = self._monotonic()
         return sum(len(each.queued_s) for each in self._queues.values() if each.is_overloaded(now_s))
 

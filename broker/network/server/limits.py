@@ -150,8 +150,8 @@ class IdleWheel:
         """Closes each of `connections` that has had no activity for `STALLED_S`. Pass only connections that hold
         request memory, and only while other connections are waiting for that memory.
 
-        Call this before `tick`, which advances this wheel's time. Inactivity is then measured only up to the previous
-        tick. If the node itself has stalled since that tick, the stall does not count as the peer's inactivity.
+        Call this method before `tick`, so that inactivity is measured only up to the previous tick. The node itself may
+        have stalled since the previous tick, and that time must not count against the peer.
         """
         for each in connections:
             if self.now_s - each.last_active_s >= STALLED_S:

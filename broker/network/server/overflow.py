@@ -61,14 +61,17 @@ class LargeRequestReader(Protocol):
 class _Turn:
     reader: LargeRequestReader
     is_protected: bool
-    """Whether this connection may keep reading beyond the request memory limit even if a connection with a faster
-    client is waiting. A connection with a slow client gets this protection once per `SLOW_TURN_INTERVAL_S`."""
-    missing_bytes_min: int
-    """How far the reader's `missing_bytes` (the unread rest of its request) may fall before the node has to free
-    memory.
+    """Whether a fast sender is forbidden to interrupt this turn.
 
-    All connections together may exceed the memory limit by the maximum request size. At this value, that allowance is
-    used up. To read on, the node closes other connections that hold partly read large requests.
+    Normally a fast sender takes the turn from a slow sender at once. To keep slow senders from starving, one of their
+    turns is protected every `SLOW_TURN_INTERVAL_S`. The protection ends if the sender is still slow after `TURN_S`.
+    """
+    missing_bytes_min: int
+    """The lowest value that `reader.missing_bytes` may reach before the node has to free memory.
+
+    All readers together may exceed the memory limit by the maximum request size. Suppose that 30 MB of this allowance
+    are left, and that 50 MB of the request have not arrived yet. The value is then 20 MB. Below that value, the node
+    closes other connections that have read beyond the memory limit.
     """
     checked_missing_bytes: int
     is_received: bool = False
@@ -86,10 +89,10 @@ class OverflowQueue:
         self._is_memory_full = False
         self._turn: _Turn | None = None
         self._missing_at_first: dict[LargeRequestReader, int] = {}
-        """Each reader's `missing_bytes` at the time when it first got permission to read beyond the memory limit. The
-        difference from its current `missing_bytes` is how much it has read beyond the limit.
+        """Each reader's `missing_bytes` before it began to read beyond the memory limit.
 
-        A slow reader already gets its entry while it waits for the permission.
+        Subtracting the current `missing_bytes` gives the number of bytes read beyond the limit. A reader is added when
+        it gets its first turn. `_find_slow_reader` also adds the slow readers that are still waiting for a turn.
         """
         self._slow_turn_due_s = 0.0
         self._timer: asyncio.TimerHandle | None = None
@@ -188,11 +191,11 @@ class OverflowQueue:
         self._on_waiting()
 
     def _find_slow_reader(self) -> LargeRequestReader | None:
-        """Chooses the slow reader that may read beyond the memory limit next. Returns None if none qualifies.
+        """Chooses the next slow reader that may read beyond the memory limit. Returns None if none qualifies.
 
-        A slow reader is one whose client sends slowly. Together, slow readers may exceed the limit by half of the
-        maximum request size. The reader that began to wait first always qualifies. Later readers qualify only if the
-        rest of their request fits into that allowance.
+        A slow reader is one whose client sends slowly. Slow readers share an allowance of extra memory, which is half
+        of the maximum request size. They get their shares in the order in which they began to wait. The first reader
+        always qualifies. A later reader qualifies only if enough of the allowance is left to finish its request.
         """
         slow = [each for each in self.waiting if each.pace.is_slow]
         if not slow:

@@ -41,8 +41,7 @@ class ProbeFilter:
         return _SilentConnection(make, self._waiting)
 
     def release_all(self) -> None:
-        """Hands the server all connections that have not sent their first bytes yet, so that the server can close
-        them."""
+        """Releases the connections that this filter still holds, so that the server gets them and can close them."""
         for each in list(self._waiting):
             each.release()
 

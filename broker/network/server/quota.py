@@ -3,8 +3,9 @@
 At the node's or a listener's `max.connections`, new connections wait; above `max.connections.per.ip` they are rejected.
 Above `max.connection.creation.rate` they are delayed.
 
-Clients cannot lock out brokers. If brokers have a listener of their own, the node-wide limits do not apply to it. When
-a broker's connection exceeds the node's maximum, a connection on another listener is closed instead.
+Clients cannot lock out brokers. If brokers have a listener of their own, the node-wide limits do not apply to it. A new
+connection on that listener is admitted even if the node has reached `max.connections`. To make room, the node closes a
+connection on another listener.
 
 Counterpart: ConnectionQuotas, whose acceptors block while connections queue in the kernel. Here they are accepted and
 queued, so that disconnects are noticed and no listener blocks another.

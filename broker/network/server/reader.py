@@ -71,8 +71,11 @@ class Reader:
         self.is_receiving = False
         """Whether a request has partly arrived. `pace` then measures how fast the rest arrives."""
         self.is_receiving_large = False
-        """Whether the connection is in the middle of reading a large request. The connection then keeps reading even if
-        it cannot start another request yet, and pauses only if request memory runs out."""
+        """Whether the connection is in the middle of reading a large request.
+
+        Normally, reading pauses while the connection is too busy to handle another request. In the middle of a large
+        request, reading pauses only if request memory runs out.
+        """
         self.pace = SenderPace()
 
     def open(self, owner: ReaderOwner, transport: asyncio.Transport) -> None:

@@ -3,8 +3,8 @@
 Bytes count against the limit as they arrive. So a client that announces a large request and sends nothing delays
 nobody. While the memory is full:
 
-- Large requests are read one at a time, beyond the limit (`overflow.py`). So half-received requests cannot deadlock,
-  and a request of any allowed size gets through.
+- One large request at a time is still read, and may exceed the limit (`overflow.py`). So half-received requests cannot
+  deadlock, and a request of any allowed size gets through.
 - A small request waits only for the earlier requests of its own connection.
 
 While at least half of the memory is free, a request's buffer may have room for bytes that have not arrived yet. That

@@ -20,8 +20,9 @@ NEAR_S: Final = 0.002
 """The round-trip time below which a connection's fetch responses are not limited."""
 RESPONSE_S: Final = 2.0
 FIRST_BYTES: Final = 128 << 10
-"""The initial response size limit for a distant consumer. Three brokers can send this much over 0.5 Mbit/s within ten
-seconds.
+"""The initial response size limit for a distant consumer.
+
+On a link of 0.5 Mbit/s, responses of this size from three brokers all arrive within ten seconds.
 """
 BYTES_MIN: Final = 32 << 10
 GROWTH_MAX: Final = 8
@@ -33,13 +34,12 @@ DELAYED_ACK_S: Final = 0.04
 """How long a consumer's kernel delays TCP acknowledgements while the application is not reading. This delay is
 subtracted from the measured round-trip time."""
 UNDERESTIMATE_MAX: Final = 3
-"""Limits a correction of the measured round-trip time: the corrected time is at least the measured time divided by this
-factor.
+"""The largest factor by which the node may underestimate a round-trip time.
 
-A measurement may include a delayed TCP acknowledgement, so the node subtracts `DELAYED_ACK_S` from it. But the measured
-time may be all network latency. The subtraction then makes the link seem faster than it is, and fetch responses become
-too large. With this factor, a measured 45 ms becomes 15 ms, not 5 ms. A response then takes at most three times the
-target time, `RESPONSE_S`.
+A measured round-trip time may include a delayed TCP acknowledgement, so the node subtracts `DELAYED_ACK_S` (40 ms). But
+if no acknowledgement was delayed, the link then seems too fast, and fetch responses become too large. The node
+therefore keeps at least a third of the measured time: 45 ms becomes 15 ms, not 5 ms. At worst, a response then takes
+three times the target time, `RESPONSE_S`.
 """
 PAUSE_S: Final = 2.0
 """How long a consumer must go without fetching to count as paused. The time for transferring its last response is not
@@ -59,12 +59,13 @@ def is_near(info: TcpInfo) -> bool:
 
 def _estimate_transfer_s(before: TcpInfo, after: TcpInfo) -> float:
     """Estimates how long the network took to transfer the bytes that were sent between two samples of TCP statistics.
-    Time in which the receiver had stopped reading is left out.
 
-    When a receiver stops reading, its receive window fills up, and the kernel reports for how long the window was full.
-    But not all of that time is a pause. On a link with high latency, a small window is often full even while the
-    receiver reads. Such a link delivers one window per round trip, so this function computes how long the bytes take at
-    that rate. If the window was full for longer than that, only the difference is left out as a pause.
+    The estimate leaves out the receiver's pauses in reading. A pause fills the TCP receive window, and the kernel
+    reports for how long the window was full. But a small window also fills up without a pause if the link has high
+    latency. Such a link delivers one window of bytes per round trip.
+
+    For example, with a round trip of 0.1 s, the link needs 1 s to deliver ten windows of bytes. If the window was full
+    for 5 s, only 4 s count as a pause.
     """
     size, busy_s = after.acked_bytes - before.acked_bytes, after.busy_s - before.busy_s
     window_full_s = after.window_full_s - before.window_full_s
@@ -122,8 +123,10 @@ class ResponseLimit:
 
 
 class PausedConsumers:
-    """Remembers the size limits for fetch responses of consumers that disconnected during a pause in their fetching.
-    Such a consumer's next connection starts with the remembered limit."""
+    """Remembers a consumer's response size limit from one connection to the next.
+
+    A limit is remembered only if the consumer had paused its fetching when the connection closed.
+    """
 
     def __init__(self) -> None:
         self._limits: dict[Hashable, list[tuple[int, float]]] = {}
@@ -143,7 +146,10 @@ class PausedConsumers:
         self._count += 1
 
     def create_limit(self, consumer: Hashable, info: TcpInfo, now_s: float) -> ResponseLimit:
-        """Returns the size limit for fetch responses with which a new connection starts."""
+        """Creates the response size limit for a new connection.
+
+        The limit starts at `FIRST_BYTES`, unless a limit was saved for `consumer` within the last `KEPT_S` seconds.
+        """
         if not (kept := self._limits.get(consumer)):
             return ResponseLimit(consumer, info, now_s)
         max_bytes, closed_s = kept.pop()
