@@ -157,8 +157,10 @@ class ConnectionQuota(Generic[G]):
         rates = {listener_name: self.limits.of_listeners.get(listener_name, _UNLIMITED).max_creation_rate}
         if listener_name != self.limits.protected_listener:
             rates[""] = self.limits.max_creation_rate
-        delays = [self._paces[name].delay_s(rate, now_s) for name, rate in rates.items() if rate >= 0]
-        return max(delays, default=0.0)
+        limiters = [(self._paces[name], rate) for name, rate in rates.items() if rate >= 0]
+        if any(limiter.is_full(now_s) for limiter, _ in limiters):
+            return math.inf
+        return max((limiter.delay_s(rate, now_s) for limiter, rate in limiters), default=0.0)
 
     @property
     def excess(self) -> int:
@@ -196,12 +198,16 @@ class RateLimiter:
         `rate` is in events per second. A rate of 0 is treated as 1. That matches Kafka, which delays a connection by at
         most a second even if the configured rate is 0.
         """
+        if self.is_full(now_s):
+            return math.inf
         rate = max(rate, 1)
         turn_s = max(self._next_s, now_s - 1.0 + 1.0 / rate)
-        if turn_s - now_s > TURN_WAIT_MAX_S:
-            return math.inf
         self._next_s = turn_s + 1.0 / rate
         return max(turn_s - now_s, 0.0)
+
+    def is_full(self, now_s: float) -> bool:
+        """Whether the next event would have to wait longer than `TURN_WAIT_MAX_S`."""
+        return self._next_s - now_s > TURN_WAIT_MAX_S
 
 
 _UNLIMITED: Final = ListenerLimits()

@@ -137,6 +137,13 @@ def test_new_connections_wait_for_the_slower_of_two_rates() -> None:
     assert quota.delay_s("EXTRA", 100.0) == 0.0
 
 
+def test_connections_that_one_listener_rejects_do_not_delay_the_other_listeners() -> None:
+    limits = ConnectionLimits(max_creation_rate=100, of_listeners={"EXTRA": ListenerLimits(max_creation_rate=1)})
+    quota: ConnectionQuota[Peer] = ConnectionQuota(limits)
+    assert [quota.delay_s("EXTRA", 100.0) for _ in range(10_000)][-1] == math.inf
+    assert quota.delay_s("PLAINTEXT", 100.0) == 0.0
+
+
 def test_a_rate_of_none_lets_one_in_each_second() -> None:
     quota: ConnectionQuota[Peer] = ConnectionQuota(ConnectionLimits(max_creation_rate=0))
     assert [quota.delay_s("PLAINTEXT", 100.0) for _ in range(3)] == [0.0, 1.0, 2.0]
