@@ -87,7 +87,7 @@ def _pattern(kind: ResourceType, name: str) -> Pattern:
 
 
 def entries(wanted: AclSpec, permission: Permission, host: str) -> dict[Pattern, list[Entry]]:
-    """Returns the ACLs of a spec. Raises AclSyntaxError if it is incomplete or inconsistent."""
+    """Returns the ACLs that `wanted` describes. Raises AclSyntaxError if `wanted` is incomplete or inconsistent."""
     if wanted.principal is None:
         raise AclSyntaxError("name a user, as in User:alice; User:* means everybody")
     if not wanted.operations:

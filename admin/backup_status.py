@@ -38,12 +38,14 @@ class BackupStatus(NamedTuple):
     age_ms: int | None = None
     """The age of the backup: the time that has passed since `current_ms`.
 
-    The broker measures the age, so clock skew has no effect. None if the broker's release is too old to report it.
+    The broker measures the age itself, so the client's clock does not matter. None if the broker's release is too old
+    to report it.
     """
     proven_point: int | None = None
     proven_age_ms: int | None = None
     unproven_ms: int | None = None
-    """The time since the last successful check of the backup, or since the broker started if none succeeded."""
+    """The time since the last successful check of the backup. If no check has succeeded, this is the broker's
+    uptime."""
 
     def age_s(self, now_ms: int) -> float | None:
         if self.age_ms is not None:
@@ -52,7 +54,7 @@ class BackupStatus(NamedTuple):
 
 
 def backup_status(brokers: Iterable[Mapping[str, str]]) -> BackupStatus | None:
-    """Returns the most recent backup status that the brokers report in their settings.
+    """Returns the most recent backup status that the brokers report in their DescribeConfigs entries.
 
     None if no broker makes backups.
     """

@@ -16,5 +16,7 @@ someone sets a password by hand.
 
 
 def is_generated_password(iterations: Mapping[str, int]) -> bool:
-    """Whether a user's password was generated, judging by its SCRAM iteration count for each mechanism."""
+    """Whether `barnabas client` generated a user's password. `iterations` maps each of the user's SCRAM mechanisms to
+    its iteration count.
+    """
     return iterations.get(SCRAM_SHA_512.name) == GENERATED_ITERATIONS

@@ -1,7 +1,7 @@
 """Detects ACLs that can never match a request, although a cluster accepts them without an error.
 
 Brokers compare principals and hosts literally. So an ACL never matches if it has a host name instead of an IP address,
-or two users in one principal. The commands reject these mistakes and suggest the correct form.
+or if its principal lists two users. The `barnabas` commands reject these mistakes and suggest the correct form.
 """
 
 from __future__ import annotations
@@ -102,7 +102,9 @@ def is_user_list(name: str) -> bool:
 
 
 def canonical_user(name: str) -> str:
-    """Returns a user name as a broker writes it. In a distinguished name, the spaces around separators are removed."""
+    """Returns a user name in the form that brokers use in principals. In a distinguished name, the spaces around
+    separators are removed.
+    """
     name = name.strip()
     return _AROUND_SIGNS.sub(lambda found: found[0].strip(), name) if _DISTINGUISHED.match(name) else name
 

@@ -24,7 +24,7 @@ def find_ineffective_changes(
 ) -> list[str]:
     """Returns warnings about setting changes that would have no effect. Call this before making the change.
 
-    Errors are ignored here: if the cluster is unreachable, the change itself will report that.
+    Errors are ignored here: if the cluster is unreachable, making the change will fail anyway.
     """
     found: list[str] = []
     with suppress(ClientError), client.timeout(TIMEOUT_S):

@@ -1,4 +1,4 @@
-r"""Resolves JSON's escapes for display and search, since many writers store `Kraków` as `Krak\u00f3w`. Pure."""
+r"""Decodes JSON's escapes for display and search, since many producers write `Kraków` as `Krak\u00f3w`. Does no I/O."""
 
 from __future__ import annotations
 

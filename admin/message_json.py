@@ -1,4 +1,4 @@
-"""Messages as JSON, as the converters of Apache Kafka write them: field names in camelCase, bytes in base64.
+"""Converts Kafka protocol messages to JSON, in Apache Kafka's format: field names in camelCase, bytes in base64.
 
 A field is left out if the message's version lacks it, or if it is a tagged field with its default value.
 """

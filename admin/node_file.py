@@ -56,7 +56,8 @@ class Controller(NamedTuple):
 
 class NodeFile:
     def __init__(self, file: str, config: NodeConfig | None = None) -> None:
-        """Loads a node's server.properties, unless `config` already has it parsed.
+        """Loads a node's server.properties. If the caller has already parsed the file, it can pass the result as
+        `config`.
 
         Raises ClientError if the file is invalid.
         """
@@ -129,7 +130,7 @@ class NodeFile:
         )
 
     def controller(self) -> Controller:
-        """Returns this node's description as a controller.
+        """Returns this controller's node id, directory id and endpoints.
 
         Raises ClientError if the node is not a controller, or its storage is not formatted.
         """

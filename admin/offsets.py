@@ -1,4 +1,4 @@
-"""Offsets to read from, seek to or trim to.
+"""Parses and resolves the offsets that users give to commands, such as where to start reading.
 
 Users write an `OffsetSpec` as `start`, `end`, `1000`, `+10`, `-10`, `@2026-01-31T09:30` or `@2h`.
 """
@@ -61,7 +61,7 @@ def parse_offset_spec(text: str) -> OffsetSpec:
 
 
 def parse_time_spec(text: str) -> int:
-    """Parses the TIME of an offset spec, with or without its @. An argparse type."""
+    """Parses a time such as `@2h`, in which the `@` is optional. Usable as an argparse type."""
     when = text.removeprefix("@")
     if when.startswith("+"):
         return round((time.time() + parse_duration(when[1:])) * 1000)
@@ -107,7 +107,7 @@ def offsets_of_group(client: Client, group: str, group_type: str) -> Offsets:
 
 
 def require_empty_group(client: Client, group: str) -> str | None:
-    """Checks that a group has no members, and returns its type, or None if the group does not exist.
+    """Checks that a group has no members, and returns the group's type. Returns None for an unknown group.
 
     Raises ClientError if the group has members, because they would ignore new offsets and commit their own.
     """

@@ -69,7 +69,7 @@ def format_quota(value: float) -> float:
 
 
 def without_principal_type(entity: Mapping[str, str | None]) -> dict[str, str | None]:
-    """Removes a `User:` prefix from the entity's user. ACLs name a user as User:alice, but quotas as alice."""
+    """Removes a `User:` prefix from the entity's user. ACLs use `User:alice`, but quotas use just `alice`."""
     user = entity.get("user") or ""
     kind, _, name = user.partition(":")
     return {**entity, "user": name} if kind.lower() == "user" and name else dict(entity)

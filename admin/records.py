@@ -8,7 +8,8 @@ from typing import Final, NamedTuple
 class ProducerRecord(NamedTuple):
     """A record to write.
 
-    A field that is None may be filled in later, by the command line, the partitioner or the clock.
+    A field that is None may be filled in later, with a command-line option, the partitioner's choice or the current
+    time.
     """
 
     value: bytes | None
@@ -20,7 +21,7 @@ class ProducerRecord(NamedTuple):
     line: int | None = None
     """The record's line number in the input, for error messages.
 
-    If None, messages give its position among the records.
+    If None, error messages give the record's position among the records instead.
     """
 
     def place(self, number: int) -> str:

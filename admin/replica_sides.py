@@ -1,4 +1,4 @@
-"""Merges the brokers' reports of replicas with different records, and plans `barnabas cluster keep-replica`. Pure.
+"""Merges the brokers' reports of differing replicas, and plans `barnabas cluster keep-replica`. Pure.
 
 When the replicas of a partition differ at an offset, the brokers that have the same record there form a *side*.
 """
@@ -19,7 +19,7 @@ from protocol.internal_topics import COORDINATOR_TOPICS, REMOTE_LOG_METADATA_TOP
 Reports: TypeAlias = dict[TopicPartition, list[ReplicaDifference]]
 """The brokers' reports of differing replicas, by partition.
 
-Each list begins with the lowest offset. At equal offsets, the report that names the most brokers comes first.
+Each list is sorted by ascending offset. At equal offsets, the report that names the most brokers comes first.
 """
 
 ENDING_ADVICE: Final = "wait: the brokers compare them while all replicas are in sync"
@@ -63,7 +63,7 @@ def find_ending(rows: Collection[ReplicaDifference]) -> dict[TopicPartition, int
 
     Suppose that replicas differed at offset 100, and now agree there. Later offsets may still differ, so the brokers
     keep their report open while they compare the rest of the log. Each partition in the result maps to the offset that
-    this comparison has reached.
+    the brokers' comparison has reached.
     """
     reports = group_reports(rows)
     ending: dict[TopicPartition, int] = {}
@@ -85,8 +85,8 @@ def describe_brokers(ids: Sequence[int]) -> str:
 def find_side(reports: Sequence[ReplicaDifference], chosen: int) -> set[int]:
     """Returns the brokers whose replica has the same records as the one on broker `chosen`.
 
-    A broker is included if at least one report says that the two replicas are equal. But it is left out if any report
-    says that they differ.
+    A broker is included if at least one report says that its replica and the chosen replica are equal. But the broker
+    is left out if any report says that they differ.
     """
     equal, different = set[int](), set[int]()
     for side in (side for report in reports for side in report.sides):
@@ -127,7 +127,7 @@ def plan_keep(
 
 
 def describe_tiered_records(name: TopicPartition, broker: int, reply: RecopyReply) -> Iterator[str]:
-    """Yields warnings that tiered storage still has records from the replicas that `keep-replica` discards.
+    """Yields warnings if tiered storage still has records from the replicas that `keep-replica` discards.
 
     The warnings list the offsets of those records, and any offsets that could not be checked.
     """
@@ -144,7 +144,7 @@ def describe_tiered_records(name: TopicPartition, broker: int, reply: RecopyRepl
 
 
 def describe_other_holders(topic: str, *, is_tiered: bool, has_backup: bool, stores_choices: bool) -> Iterator[str]:
-    """Yields warnings that records discarded by `keep-replica` may still exist elsewhere.
+    """Yields warnings about other places that may still have the records that `keep-replica` discards.
 
     Consumers, tiered storage and the backup can have copies. `stores_choices` is True if the brokers will correct the
     backup, by uploading the log that the user has chosen to keep. Brokers of release 0.6 cannot do that.

@@ -30,7 +30,7 @@ def check_not_built_in(client: Client, user: str) -> None:
 
 
 def describe_open_sessions(client: Client) -> list[str]:
-    """Returns a warning about the nodes on which revoking a password does not affect open connections.
+    """Returns a warning about the nodes on which open connections keep their permissions after a password is revoked.
 
     The list is empty if there are no such nodes. Only nodes that `barnabas init` has set up are checked.
     """

@@ -41,7 +41,8 @@ class _Step(NamedTuple):
     points: dict[int, SeriesPoint]
     missing_brokers: tuple[int, ...]
     lost_brokers: tuple[int, ...] = ()
-    """The brokers whose metrics for this time step are lost or unreachable. This is a subset of `missing_brokers`.
+    """The brokers whose metrics for this time step are lost or could not be fetched. This is a subset of
+    `missing_brokers`.
 
     Such a broker may have been running and coordinating consumer groups, so the step's group metrics may be incomplete.
     The rest of `missing_brokers` were down, and had no group metrics to record.
@@ -81,7 +82,7 @@ class ClusterSeries:
                     points[point.number][broker] = point
         recorded_samples = max(each.recorded_samples for each in self.replies.values())
         self.first_start_ms = None if recorded_samples > call.count * call.resolution else self._find_first_start()
-        """The time of the first broker start in the cluster's history.
+        """The earliest time at which any broker of this cluster started.
 
         None if the cluster is older than the requested time range, or if the brokers no longer remember that start.
         """
@@ -131,9 +132,10 @@ class ClusterSeries:
         A broker joins in the step in which it starts for the very first time. `has_point` says whether the broker
         recorded data for the step:
 
-        - With data, the first start must be within the step, and the broker must not have restarted in that step.
-        - Without data, the first start may also be at most `REGISTRATION_MS_MAX` after the step. The reason is that a
-          new broker registers first, and records its start a little later.
+        - If it recorded data, its first start must be within the step, and the broker must not have restarted in that
+          step.
+        - If it recorded none, its first start may also be up to `REGISTRATION_MS_MAX` after the step. The reason is
+          that a new broker registers first, and records its start a little later.
         """
         if (reply := self.replies.get(broker)) is None or not reply.starts_ms:
             return False
@@ -146,7 +148,7 @@ class ClusterSeries:
         return broker not in self.replies or at_ms <= self.replies[broker].intact_since_ms
 
     def list_starts(self) -> list[tuple[int, int]]:
-        """Returns the broker starts within the time range of the series, as sorted (time, broker id) pairs."""
+        """Returns when the brokers started, as sorted (time, broker id) pairs. Covers only the series' time range."""
         starts = [(at_ms, broker) for broker, reply in self.replies.items() for at_ms in reply.starts_ms]
         return sorted(each for each in starts if self.times_ms.start <= each[0] < self.times_ms.stop)
 
@@ -220,7 +222,7 @@ class ClusterSeries:
     def list_exact_lags(self) -> dict[str, list[tuple[float, float]]]:
         """Returns each group's lag over time, as (time in seconds, lag) pairs by group id.
 
-        Samples that are zero, or only a lower bound, are left out.
+        A sample is left out if its lag is zero or is only a lower bound.
         """
         found: dict[str, list[tuple[float, float]]] = {}
         for at_ms, step in zip(self.times_ms, self._steps, strict=True):
@@ -243,7 +245,7 @@ class ClusterSeries:
     def _merge_lags(self, step: _Step) -> dict[str, float]:
         """Returns each group's lag in one time step, by group id.
 
-        A group that moved between coordinators counts once, with its higher lag.
+        If a group has changed coordinators, two brokers may report its lag. The higher lag is used.
         """
         merged: dict[str, float] = {}
         for broker, point in step.points.items():
@@ -280,8 +282,8 @@ class ClusterSeries:
     def find_registered_brokers(self) -> set[int]:
         """Returns the ids of the registered brokers, including those that are down.
 
-        Every broker records in its data points which brokers are registered. Only each broker's newest data point is
-        used, and the result is the union of these points' ids.
+        Every broker records in its data points which brokers are registered. The result is the union of the broker ids
+        in each broker's newest data point.
         """
         return {broker for each in self.replies.values() if each.points for broker in each.points[-1].brokers}
 

@@ -1,4 +1,4 @@
-"""Warns of changes to a topic that succeed, but can make applications miss records."""
+"""Warns about topic changes that are allowed but can make applications miss records."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _MAY_SKIP: Final = "may skip the first records of the new partitions, unless aut
 
 
 def check_compaction(client: Client, topic: str, settings: Mapping[str, str]) -> list[str]:
-    """Returns a warning if the settings turn compaction on. Call it before the change."""
+    """Returns a warning if `settings` would turn compaction on for the topic. Call this before applying them."""
     if not _compacts(settings.get(POLICY_KEY)):
         return []
     resource = Resource(TOPIC, topic)

@@ -20,7 +20,9 @@ def find_critical_machines(machines: Mapping[int, Machine], voters: Collection[i
 
 
 def choose_new_voter(machines: Mapping[int, Machine], voters: Collection[int], candidates: Iterable[int]) -> int | None:
-    """Returns the lowest node id in `candidates` whose machine has no voter yet. None if there is no such node."""
+    """Returns the candidate with the lowest node id among those that share no machine with a voter. None if there is no
+    such candidate.
+    """
     taken = {machines.get(each, each) for each in voters}
     return min((each for each in candidates if machines.get(each, each) not in taken), default=None)
 

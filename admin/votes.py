@@ -93,7 +93,7 @@ class VoterStatus(NamedTuple):
 def observe_votes(client: Client, expected: Collection[int] = ()) -> VoterStatus:
     """Describes the quorum, and checks which nodes are running.
 
-    The check covers the voters and the `expected` nodes. A cluster with ZooKeeper has no voters.
+    The check covers the voters and the `expected` nodes. For a cluster in ZooKeeper mode, the result is empty.
     """
     liveness = observe_liveness(client, expected)
     if liveness is None:
@@ -141,7 +141,7 @@ def remove_vote(client: Client, node: int, votes: VoterStatus | None = None) -> 
 
 
 def give_vote(client: Client, new: Controller) -> None:
-    """Waits until a controller has caught up, and makes it a voter. It replaces any voter with the same node id."""
+    """Waits until the controller `new` has caught up, and makes it a voter in place of any voter with its node id."""
     client.retry(lambda: _add_voter(client, new))
 
 

@@ -1,15 +1,15 @@
 """Barnabas: a Kafka-compatible event broker. The command is `barnabas`; see `barnabas --help`.
 
 Start with `__main__.py`, the command's entry point. `testing` has the brokers for users' tests, and `test_node` is the
-process behind them.
+process that runs these brokers.
 """
 
 import os
 
 _HERE = os.path.dirname(os.path.realpath(__file__))
 _APP = os.path.join(_HERE, "_app") if os.path.isdir(os.path.join(_HERE, "_app")) else os.path.dirname(_HERE)
-"""The folder that contains the product's other packages, such as `broker`. Only the `barnabas` command puts this folder
-on `sys.path`.
+"""The folder that contains Barnabas's top-level packages, such as `broker`. Only the `barnabas` command puts this
+folder on `sys.path`.
 """
 
 

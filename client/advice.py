@@ -1,4 +1,4 @@
-"""Builds the `barnabas` commands that messages suggest to the user.
+"""Builds the `barnabas` commands that error messages and hints suggest to the user.
 
 A suggested command works when pasted: it is quoted for the shell, and uses the same cluster and credentials as the
 command that is running.
@@ -40,8 +40,9 @@ def advising_for(
     until the `with` block ends.
 
     `command_config` is the path of the client's configuration file. If the file is a profile or the generated
-    admin.properties, `saved_as` describes the file for the user. `barnabas` finds these two kinds of file without
-    --command-config. So a suggested command omits that option, unless the command connects to another address.
+    admin.properties, `saved_as` describes the file for the user. `barnabas` finds such a file without --command-config,
+    so a suggested command omits that option. The option is included only if the suggested command is given its own
+    bootstrap address.
     """
     _given.append(_ConnectionOptions(bootstrap, command_config, profile, saved_as, is_default_node))
     try:
@@ -52,7 +53,7 @@ def advising_for(
 
 @contextmanager
 def advising_viewer(bootstrap: str | None) -> Iterator[None]:
-    """Sets the bootstrap address to include in the commands that a web page suggests, for the current request.
+    """Sets the bootstrap address in the commands that a web page suggests. It applies only to the current HTTP request.
 
     If `bootstrap` is None, the commands include no address. This process's own connection options are not used, because
     the user will run the commands on another machine.
@@ -65,9 +66,9 @@ def advising_viewer(bootstrap: str | None) -> Iterator[None]:
 
 
 def saved_connection() -> str | None:
-    """Returns a description of the profile or generated admin.properties that this command uses, or None.
+    """Returns a description of the saved connection that this command uses, or None.
 
-    Confirmation prompts show this description.
+    A saved connection is a profile or the generated admin.properties. Confirmation prompts show the description.
     """
     return _given[-1].saved_as
 

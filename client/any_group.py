@@ -29,7 +29,7 @@ def find_group(client: Client, group: str) -> Group | None:
 
 
 def find_of_type(client: Client, group: str, group_type: str) -> Group | None:
-    """Looks up a group of the type `group_type`, which is share or streams.
+    """Looks up a share group or a streams group, depending on `group_type`.
 
     Returns None if there is no such group, or if the cluster does not support the type.
     """
@@ -77,7 +77,7 @@ def delete_positions(
 ) -> dict[TopicPartition, int]:
     """Deletes a group's offsets in `partitions`, and returns an error code for each partition.
 
-    For a share group, it deletes the offsets in all partitions of the affected topics. Raises RefusedError if the
+    A share group loses its offsets in all partitions of each topic that `partitions` names. Raises RefusedError if the
     request fails for the group as a whole.
     """
     if group_type != SHARE:

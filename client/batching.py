@@ -1,8 +1,8 @@
 """Runs blocking function calls concurrently, so that their requests share round trips.
 
 Each call has its own thread. But only one thread runs at a time, so the calls need no locks. A call runs until it sends
-a request or sleeps. Once all calls are waiting, their requests are sent together, to all nodes at once and pipelined on
-each connection.
+a request or sleeps. Once all calls are waiting, their requests are sent together. They go to all nodes at once, and are
+pipelined on each connection.
 """
 
 from __future__ import annotations
@@ -20,7 +20,9 @@ from protocol.schema import Message
 T = TypeVar("T")
 
 CALLS_MAX: Final = 256
-"""The most calls that a scheduler runs at a time. Further calls begin when others have ended."""
+"""The maximum number of function calls that a scheduler has in progress at a time. Further calls begin when others have
+ended.
+"""
 
 
 @dataclass
@@ -40,7 +42,7 @@ class Exchange:
 class Call(Generic[T]):
     """A function call that runs on its own thread, and can be paused and resumed.
 
-    The thread is a daemon thread, so it does not delay the exit of an interrupted command.
+    The thread is a daemon thread, so a command can exit at once when the user interrupts it.
     """
 
     def __init__(self, function: Callable[[], T]) -> None:
@@ -133,10 +135,10 @@ class CallScheduler:
         self._running.pause()
 
     def run(self, functions: Sequence[Callable[[], T]], send_all: Callable[[], None]) -> Iterator[T]:
-        """Runs the functions in rounds, and returns an iterator of their results.
+        """Runs the functions concurrently, and returns an iterator of their results.
 
-        `send_all` is called after each round to send the queued requests. Once a function has failed, no further
-        function is started.
+        The functions run in rounds, as the class describes. After each round, `send_all` is called to send the queued
+        requests. Once a function has failed, no further function is started.
         """
         unstarted = deque(functions)
         calls: list[Call[T]] = []

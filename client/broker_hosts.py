@@ -48,8 +48,8 @@ def complete_hosts(listed: Mapping[int, str], reported: Mapping[int, str | None]
     `listed` has every broker's host from the client's Metadata response. `reported` has the inter-broker hosts, but
     only for the brokers that could be asked.
 
-    Often, every reported host equals the same broker's listed host. The function then assumes that this holds for the
-    remaining brokers too, and returns the listed hosts.
+    Often, `reported` and `listed` agree for every broker that has reported a host. The function then assumes that this
+    holds for the remaining brokers too, and returns the listed hosts.
     """
     are_same = all(host in (None, listed[broker]) for broker, host in reported.items())
     return {broker: host if are_same else reported.get(broker) for broker, host in listed.items()}

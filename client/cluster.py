@@ -80,8 +80,8 @@ def describe_quorum(client: Client, *, of_controllers: bool) -> tuple[Quorum, di
 def observers_of(quorum: Quorum) -> list[Replica]:
     """Returns the observers of the quorum, with one entry per node.
 
-    After a node's disk is replaced, the leader lists both its old and its new directory id for some minutes. The entry
-    with the most recent fetch is used.
+    After a node's disk is replaced, the leader lists both the node's old and new directory ids for some minutes. The
+    entry with the most recent fetch is used.
     """
     newest = {
         each.replica_id: each

@@ -85,7 +85,7 @@ def describe_broker_configs(
 
 
 def _names(resource: Resource) -> dict[str, str]:
-    """Returns the name of a topic or group as a keyword argument, such as `{"topic": "orders"}`.
+    """Returns the name of a topic or group as a dict of keyword arguments, such as `{"topic": "orders"}`.
 
     The result is empty for other types of resources. Pass it to `check`, which puts the name into authorization errors.
     """
@@ -132,7 +132,8 @@ def alter_configs(
 def config_resources(client: Client, resource_type: int | None = None) -> list[str]:
     """Lists the names of the configurable resources of one type, such as groups.
 
-    The default type is client metrics subscriptions, because version 0 of the request can list only that type.
+    Without `resource_type`, lists the client metrics subscriptions. Version 0 of ListConfigResources supports only that
+    type.
     """
     from protocol.messages.list_config_resources import ListConfigResourcesRequest, ListConfigResourcesResponse
 

@@ -50,7 +50,7 @@ A = TypeVar("A")
 ANSWER_BYTES_MAX: Final = 1 << 28
 PIECE_BYTES: Final = 1 << 20
 SESSION_USED: Final = (0.85, 0.95)
-"""When to renew a SASL session, as a range of fractions of its lifetime.
+"""The range in which a SASL session is renewed. Both ends are fractions of the session's lifetime.
 
 Each connection picks a random point in the range, so that the connections do not all renew at once.
 """
@@ -94,7 +94,7 @@ class Connection:
         connected: socket.socket | None = None,
         login_until: float | None = None,
     ) -> None:
-        """Connects to a node, negotiates API versions, and logs in, all before the deadline `until`.
+        """Connects to a node, negotiates API versions, and logs in. These steps must finish by the deadline `until`.
 
         A login takes several round trips. If `login_until` is given, each completed step extends the deadline, but
         never beyond `login_until`.
@@ -224,7 +224,9 @@ class Connection:
         return self._clock() + IDLE_S < self._session_due_s and not (self.throttled_s() or self.was_closed_while_idle())
 
     def was_closed_while_idle(self) -> bool:
-        """Returns whether the node has closed the connection since its last response. No request may be in flight."""
+        """Whether the node has closed the connection while it was idle. The result is always False within `IDLE_S` of
+        the last response. Call this only when no request is in flight.
+        """
         if self._clock() - self._received_s < IDLE_S:
             return False
         poll = select.poll()

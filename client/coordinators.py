@@ -23,7 +23,7 @@ T = TypeVar("T")
 
 
 def offline_coordinators(client: Client, topic: str) -> list[str]:
-    """Returns the partitions of an internal topic that have no leader."""
+    """Returns the names of the leaderless partitions of an internal topic."""
     return [str(partition) for partition, leader in sorted(_leaders(client, topic).items()) if leader is None]
 
 

@@ -51,7 +51,7 @@ def elect_leaders(
 
 
 def find_led_by_others(client: Client, names: Sequence[str]) -> dict[TopicPartition, Partition]:
-    """Returns the partitions of the topics `names` whose leader is not the preferred replica."""
+    """Returns the partitions that are not led by their preferred replica. `names` selects the topics to check."""
     topics = {topic.name: topic for topic in all_topics(client)}
     return {
         TopicPartition(name, each.number): each

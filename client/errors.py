@@ -65,7 +65,7 @@ class RefusedError(ClientError):
     ) -> None:
         """Creates the error for a response's error code.
 
-        For an authorization failure, the message names the missing permission, such as `write topic orders`. The
+        For an authorization failure, the error's text names the missing permission, such as `write topic orders`. The
         permission is built from `operation` and one of `topic`, `group` and `transactional_id`, chosen by the error
         code.
         """
@@ -108,7 +108,7 @@ def message_of(code: int) -> str:
 
 
 def with_remedy(error: ClientError) -> str:
-    """Returns the error's message, followed by a hint on how to fix it, if one is known."""
+    """Returns the error's message, followed by a suggested remedy if there is one."""
     if isinstance(error, NodeTlsError):
         return f"{error}; TLS works with other nodes, so check this node's key store and trust store"
     if isinstance(error, WrongAddressError):

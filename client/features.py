@@ -36,7 +36,7 @@ def describe_features(client: Client, node: int = ANYONE) -> dict[str, Feature]:
 
 
 def upgrade_features(client: Client, levels: Mapping[str, int], *, is_trial: bool = False) -> None:
-    """Raises the cluster's feature levels. With `is_trial`, the request is only validated, and nothing changes."""
+    """Upgrades the cluster's features to `levels`. With `is_trial`, the request is only validated."""
     updates = [
         UpdateFeaturesRequest.FeatureUpdateKey(feature=name, max_version_level=level) for name, level in levels.items()
     ]

@@ -135,7 +135,7 @@ class Group(NamedTuple):
     """Whether the group has only offsets and never had members, because its consumers assign partitions manually."""
     type: str = CLASSIC
     other_protocol: str | None = None
-    """The protocol type of a classic group that reads no topics, such as `connect`."""
+    """The protocol type, such as `connect`, if this is a classic group that reads no topics."""
     topology: Topology | None = None
 
 
@@ -144,7 +144,9 @@ class Position(NamedTuple):
     leader_epoch: int
     metadata: str = ""
     lag: int | None = None
-    """The number of records that a share group still has to process in the partition, if its coordinator reports it."""
+    """The number of records that a share group still has to process in the partition. None if the coordinator does not
+    report this number.
+    """
 
 
 def list_groups(client: Client, states: Collection[str] = (), types: Collection[str] = ()) -> list[Listing]:
@@ -181,7 +183,8 @@ def list_groups_at(
 def describe_group(client: Client, group: str) -> Group:
     """Returns a consumer group and its members.
 
-    Raises RefusedError with GROUP_ID_NOT_FOUND if it does not exist. Older clusters report such a group as DEAD.
+    Raises RefusedError with GROUP_ID_NOT_FOUND if the group does not exist. Older clusters instead report a missing
+    group with the state DEAD.
     """
     found = describe_coordinated(client, group)
     if found.other_protocol is not None:
@@ -276,7 +279,7 @@ def _decode_assignment(assignment: bytes) -> list[TopicPartition] | None:
 
 
 def subscribed_in(metadata: bytes) -> list[str]:
-    """Parses the subscribed topics of a classic group's member; empty if they cannot be parsed."""
+    """Returns the topics in a classic group member's subscription, or an empty list if `metadata` cannot be parsed."""
     try:
         found, _ = decode_versioned(ConsumerProtocolSubscription, metadata, allow_newer=True)
     except DecodeError:
@@ -353,7 +356,7 @@ def commit(
     """Commits offsets for a group.
 
     `member` is (member id, generation). If it is omitted, the group must have no members. `epochs` has the leader epoch
-    of the last consumed record in each partition, which lets the next consumer detect a log truncation.
+    of the last consumed record in each partition. With these epochs, the next consumer can detect a log truncation.
     """
     from protocol.messages.offset_commit import OffsetCommitRequest, OffsetCommitResponse
 

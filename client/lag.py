@@ -112,7 +112,8 @@ def _with_sharers(reach: Sequence[PartitionLag], members: Sequence[Member]) -> l
 
 
 def partitions_of(client: Client, group: Group, known: Collection[TopicPartition]) -> dict[TopicPartition, int | None]:
-    """Returns all partitions of the topics that a group reads. Each maps to its leader's id, or None if it has none.
+    """Returns all partitions of the topics that a group reads. Each partition maps to its leader's id, or to None if it
+    has no leader.
 
     These topics count:
 

@@ -49,7 +49,7 @@ class LeaderEpochs:
         return True
 
     def seek(self, partition: TopicPartition, epoch: int) -> None:
-        """Records the leader epoch of the position after a seek.
+        """Records the leader epoch that belongs to the new read position after a seek.
 
         No leader has checked that position for truncation yet.
         """
@@ -76,7 +76,7 @@ class LeaderEpochs:
         offset at which that epoch ends in the leader's log, or UNKNOWN. If the read position is beyond that offset, the
         log was truncated.
 
-        Partitions with a retriable error are left out. Raises ClientError.
+        Partitions with a retriable error are left out of the result. Raises ClientError.
         """
         try:
             response = client.ask(self._request(partitions), OffsetForLeaderEpochResponse, leader, oldest=3)

@@ -1,4 +1,6 @@
-"""The log directories of brokers and their sizes. Counterparts: `Admin.describeLogDirs`, `alterReplicaLogDirs`."""
+"""Describes log directories, and moves replicas between them. Counterparts: `Admin.describeLogDirs`,
+`alterReplicaLogDirs`.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +26,7 @@ class Directory(NamedTuple):
     future_sizes: Mapping[TopicPartition, int] = {}
     """The replicas that are being moved to this directory from another one on the same broker.
 
-    Each maps to the bytes copied so far.
+    Each replica maps to the number of bytes copied so far.
     """
     is_cordoned: bool = False
 

@@ -1,8 +1,8 @@
-"""One member of a classic group, with any protocol. Counterpart: AbstractCoordinator; KIP-345.
+"""One member of a classic group of any protocol type. Counterpart: AbstractCoordinator; KIP-345.
 
-A static member immediately replaces an earlier member with the same instance id, even if the earlier member was killed.
-Each method of `Membership` makes one attempt, and raises ClientError if that fails. The caller decides when to try
-again.
+A static member immediately replaces an earlier member with the same instance id, even one that was killed before it
+could leave. Each method of `Membership` makes one attempt, and raises ClientError if that fails. The caller decides
+when to try again.
 """
 
 from __future__ import annotations
@@ -27,8 +27,8 @@ LOOKUPS_BEFORE_TOPIC: Final = 8
 
 A cluster with too few brokers cannot create that topic. Without the check, the lookups would fail forever.
 
-An unsecured cluster is checked before the first lookup. A secured cluster is checked later, because its authorizer may
-deny the check and log the denial.
+On an unsecured cluster, the check comes before the first lookup. On a secured cluster it is put off, because the
+authorizer may deny the check and log the denial.
 """
 
 
@@ -66,7 +66,8 @@ class Membership:
     def others(self) -> list[bytes]:
         """Returns the protocol metadata of the group's other members, that is, those with another instance id.
 
-        While the group is rebalancing, each item is empty, because the coordinator does not report the metadata then.
+        While the group is rebalancing, the coordinator does not report this metadata, so the list has empty bytes for
+        each member.
         """
         group = self._options.group
         try:
@@ -91,7 +92,7 @@ class Membership:
         If this member is the group's leader and must compute the assignment, the result has each member's metadata, by
         member id. Otherwise the result is empty.
 
-        `protocols` has the protocols that this member offers, as {protocol name: metadata}. The default is the one
+        `protocols` maps the name of each protocol that this member offers to its metadata. The default is the one
         protocol in `JoinOptions`.
         """
         options = self._options
@@ -146,7 +147,7 @@ class Membership:
     def leave(self, client: Client) -> None:
         """Leaves the group, unless the member has already left.
 
-        Another thread may call this if it passes a client of its own.
+        This method may be called from another thread, if that thread passes its own `Client`.
         """
         options = self._options
         member = LeaveGroupRequest.MemberIdentity(member_id=self.member_id, group_instance_id=options.instance_id)

@@ -59,7 +59,7 @@ def unknown_name_error(name: str, known: Iterable[str], kind: str) -> UnknownNam
 
 
 def did_you_mean(name: str, known: Iterable[str]) -> str:
-    """Returns a message suffix that suggests the most similar name, or an empty string."""
+    """Returns a "did you mean" hint to append to an error message, or an empty string if no known name is similar."""
     from difflib import get_close_matches  # slow to import, and needed only after a typo
 
     similar = get_close_matches(name, list(known), 1, _SIMILAR)

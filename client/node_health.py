@@ -27,10 +27,10 @@ class UnreachableListener(NamedTuple):
 
 
 def ask_health(client: Client, broker: int) -> HealthStatus | None:
-    """Returns a broker's health status, or None if the broker has none or denies the request.
+    """Returns a broker's health status, or None if the broker reports no such status or denies the request.
 
-    Apache Kafka and older Barnabas releases have no health status. These brokers may deny the request even to a user
-    who may describe the cluster. So a denial is not treated as an error.
+    Apache Kafka and older Barnabas releases have no health status. These brokers sometimes deny the request even if the
+    user is allowed to describe the cluster. So a denial is not treated as an error.
     """
     try:
         return next(iter(ask_status(client, broker, HEALTH_STATUS_KEY, HealthStatus)), None)
@@ -39,7 +39,7 @@ def ask_health(client: Client, broker: int) -> HealthStatus | None:
 
 
 def find_unreachable(reports: Mapping[int, HealthReport], after_ms: int) -> list[UnreachableListener]:
-    """Returns the listeners that at least one node has been unable to reach for `after_ms`.
+    """Returns the listeners that at least one node has been unable to reach for at least `after_ms` milliseconds.
 
     Each listener appears once, with the ids of all nodes that cannot reach it. The details of the failure come from the
     report of just one of these nodes. If possible, that is a node that has reached the listener in the past.

@@ -46,9 +46,9 @@ def leaders(client: Client, topics: Collection[str], operation: str = "describe"
 
     Topics that do not exist are left out.
 
-    If access is denied, the error message tells the user to get an ACL for `operation`. The argument has no other
-    effect, and the lookup itself needs only Describe. A caller that will read the topics next should pass `read`. Read
-    includes Describe, so the user then needs to add only one ACL.
+    If access is denied, the error message tells the user to get an ACL for `operation`. This argument has no other
+    effect, and the lookup itself needs only Describe. A caller that will read the topics next should pass `read`. The
+    Read permission includes Describe, so the user then needs to add only one ACL.
     """
     wanted = [MetadataRequest.MetadataRequestTopic(name=name) for name in sorted(topics)]
     request = MetadataRequest(topics=wanted, allow_auto_topic_creation=False)
@@ -106,7 +106,8 @@ def offsets_at(client: Client, partitions: Collection[TopicPartition], place: in
 def offsets_since(
     client: Client, partitions: Collection[TopicPartition], timestamp_ms: int, *, isolation: int = 0
 ) -> tuple[Offsets, list[TopicPartition]]:
-    """Returns each partition's first offset at or after a time, and the partitions that have no such record.
+    """Finds each partition's first record at or after `timestamp_ms`. Returns the records' offsets, and a list of the
+    partitions that have no such record.
 
     For those partitions, the offset is the end of the log.
     """
@@ -116,7 +117,7 @@ def offsets_since(
 
 
 def within_log(client: Client, wanted: Mapping[TopicPartition, int]) -> Offsets:
-    """Clamps the offsets to the start and end of their logs."""
+    """Clamps each `wanted` offset to the range from its partition's earliest offset to its latest offset."""
     first, end = offsets_at(client, wanted.keys(), EARLIEST), offsets_at(client, wanted.keys(), LATEST)
     return {partition: min(max(offset, first[partition]), end[partition]) for partition, offset in wanted.items()}
 
@@ -124,7 +125,8 @@ def within_log(client: Client, wanted: Mapping[TopicPartition, int]) -> Offsets:
 def offsets_from(
     client: Client, broker: int, wanted: Mapping[TopicPartition, int], *, isolation: int = 0, replica_id: int = CLIENT
 ) -> dict[TopicPartition, Offset]:
-    """Asks one broker for the offsets at the `wanted` timestamps, and omits the partitions that it does not report.
+    """Asks one broker for the offsets at the `wanted` timestamps. A partition is left out if the broker returns an
+    error or no result for it.
 
     LATEST normally gives the high watermark. With read_committed, it gives the last stable offset. With the replica id
     ANY_REPLICA, it gives the broker's log end offset.
@@ -161,8 +163,8 @@ def end_offsets_from(
 
 
 def unusable_logs(client: Client, leader: int, partitions: Collection[TopicPartition]) -> list[TopicPartition]:
-    """Returns those of the `partitions` for which the broker `leader` reports KAFKA_STORAGE_ERROR. The broker cannot
-    read or write their logs.
+    """Returns the partitions for which the broker `leader` reports KAFKA_STORAGE_ERROR. The broker cannot read or write
+    their logs.
     """
     return find_unusable(end_offsets_from(client, leader, by_topic(partitions)))
 

@@ -29,12 +29,12 @@ T = TypeVar("T")
 BROKER_TIMEOUT_S: Final = 5.0
 """How long a broker may take for one request before it counts as unavailable."""
 ELECTION_S: Final = 2.0
-"""How long an unavailable partition or coordinator is retried, because its leader may be changing."""
+"""How long to retry an unavailable partition or coordinator, in case a leader election is in progress."""
 PAUSE_S: Final = 0.2
 
 
 class PartialReader:
-    """Reads offsets and groups from the brokers that respond, and leaves out the rest.
+    """Reads offsets and groups from the brokers that respond, and skips the other brokers.
 
     It reports each cause of missing data once, through the client's `warn`.
     """
@@ -68,13 +68,13 @@ class PartialReader:
         return found
 
     def groups(self, types: Collection[str] = ()) -> list[Listing]:
-        """Returns the groups of the coordinators that respond, sorted by id."""
+        """Returns the groups, sorted by id. A group is left out if its coordinator does not respond."""
         found: dict[str, Listing] = {}
 
         def list_at(broker: int) -> str | None:
             """Adds one broker's groups to `found`.
 
-            Returns the broker's name if the broker is still loading its groups, and otherwise None.
+            Returns a label such as "broker 1" if the broker is still loading its groups, and otherwise None.
             """
             try:
                 found.update((each.id, each) for each in list_groups_at(self._client, broker, types=types))
@@ -109,8 +109,8 @@ class PartialReader:
         """Calls `attempt` until it has read everything or the time is up. Returns the names of the items still missing.
 
         `attempt` returns the names of the items that it could not read. The retries stop after ELECTION_S, which is
-        enough for a leader election. Once one call has run out of time, all later calls on this `PartialReader` make
-        only a single attempt.
+        enough for a leader election. Once this method has run out of time, it never retries again on this
+        `PartialReader`.
         """
         until_s = time.monotonic() + ELECTION_S
         while (missing := attempt()) and not self._has_waited:

@@ -1,4 +1,4 @@
-"""Kafka's default partitioner, and writing a single record without batching, retries or a producer id."""
+"""Writes a single record without batching, retries or a producer id. Also implements Kafka's default partitioner."""
 
 from __future__ import annotations
 

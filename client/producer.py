@@ -1,8 +1,8 @@
 """An idempotent producer for callers that have many records at once and wait for their offsets.
 
-It sends one batch for each partition at a time, with acks=all. A retry uses the same sequence number, so the broker
-stores the batch only once. Only one thread at a time may use a `Producer`. Each call may pass a different `Client`, as
-long as the cluster and the login are the same. Counterparts: KafkaProducer, Sender, TransactionManager.
+It uses acks=all, and has at most one batch in flight per partition. A retry uses the same sequence number, so the
+broker stores the batch only once. Only one thread at a time may use a `Producer`. Each call may pass a different
+`Client`, as long as the cluster and the login are the same. Counterparts: KafkaProducer, Sender, TransactionManager.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from protocol.records.record import Header, increment_sequence
 
 BATCH_BYTES: Final = 256 << 10
 AT_ONCE_BYTES: Final = 8 << 10
-"""The most record bytes that `Producer.begin` accepts.
+"""The maximum total size of the records in one call of `Producer.begin`.
 
 A request of this size fits into an empty socket buffer, so sending it does not block.
 """
@@ -37,7 +37,7 @@ LEADERS_S: Final = 5.0
 """How long a topic's partitions and leaders are cached, unless a broker's response shows that they are outdated."""
 TOPICS_MAX: Final = 100
 SEQUENCES_MAX: Final = 10_000
-"""The most partitions whose sequence numbers are tracked.
+"""The maximum number of partitions whose sequence numbers are tracked.
 
 Beyond that, the producer starts again with a new producer id.
 """
@@ -46,7 +46,9 @@ _FORGOTTEN: Final = (
     ErrorCode.UNKNOWN_PRODUCER_ID,
     ErrorCode.INVALID_PRODUCER_EPOCH,
 )
-"""The error codes that mean that the broker has lost this producer's state, as in a recreated topic."""
+"""The error codes which show that the broker has lost this producer's state, for example because the topic was
+recreated.
+"""
 _UNDECIDED: Final = (
     ErrorCode.REQUEST_TIMED_OUT,
     ErrorCode.NOT_ENOUGH_REPLICAS,
@@ -249,7 +251,7 @@ class Producer:
     def _send_next(self, client: Client, call: _Call) -> None:
         """Sends the next waiting batch of each partition.
 
-        If a batch needs a retry, the other batches are still sent, and the error is raised at the end.
+        If a batch fails with a retriable error, this method still sends the other batches, and then raises that error.
         """
         by_leader: dict[int | None, list[int]] = {}
         known = self._leaders_of(client, call.topic)

@@ -1,4 +1,4 @@
-"""Reads all records in given offset ranges of partitions.
+"""Reads all records in a given offset range of each partition.
 
 An empty fetch response does not mean that a range has no more records. A broker also returns no records while it waits
 for tiered storage or a quota, and a new leader's log may seem shorter for a moment. So the reader normally continues to
@@ -30,7 +30,7 @@ class Missing(Enum):
 
 
 class RangePart(NamedTuple):
-    """The next piece of an offset range, as one fetch returned it.
+    """The piece of an offset range that one fetch has returned.
 
     The first and the last fetched batch may have records outside `offsets`.
     """
@@ -39,7 +39,7 @@ class RangePart(NamedTuple):
     fetched: Fetched
     missing: Missing | None = None
     log_start: int = 0
-    """The partition's log start offset, if this part's whole offset range lies below the log start. Otherwise 0."""
+    """The partition's log start offset, if this part's whole offset range lies below that offset. Otherwise 0."""
 
     @property
     def partition(self) -> TopicPartition:
@@ -66,7 +66,7 @@ def damage_error(fetched: Fetched, error: DecodeError) -> ClientError:
 
 class RangeReader:
     def __init__(self, client: Client, config: FetchConfig, timeout_s: float) -> None:
-        """Creates a reader that uses `client`, and reports the reasons for waiting through the client's warnings.
+        """Creates a reader that uses `client`. When the reader has to wait, it passes the reason to `client.warn`.
 
         If reading makes no progress for `timeout_s`, it fails with an error that names the cause.
         """

@@ -1,6 +1,6 @@
-"""Fetches partitions from their leaders without joining a consumer group.
+"""Fetches records from partition leaders without joining a consumer group.
 
-Reading therefore leaves no state in the cluster.
+Because there is no group, reading leaves no state in the cluster.
 
 The reader has one connection to each leader, with one request in flight. The next request is sent before the caller
 processes the last response. Retriable errors are reported and retried. After a leader change, the reader first asks the
@@ -43,9 +43,9 @@ MISSING_S: Final = 5.0
 A new topic may briefly be unknown to some brokers.
 """
 WAITING_S: Final = 2.0
-"""How long a broker may return empty fetches, although it has records, before the reader reports the delay."""
+"""How long a broker may withhold records, by sending empty fetch responses, before the reader reports the delay."""
 FOLLOWER_S: Final = 300.0
-"""How long the reader fetches from a follower before it asks the leader again.
+"""How long the reader fetches from a follower before it goes back to the leader.
 
 The follower may have fallen behind in that time.
 """
@@ -63,7 +63,7 @@ class FetchConfig(NamedTuple):
     creates_topics: bool = False
     """Whether the cluster may auto-create a missing topic."""
     idle_wait_ms: int = 0
-    """The upper limit for a fetch request's maximum wait. The wait grows towards this limit while no records arrive.
+    """The longest wait that a fetch request asks for while no records arrive.
 
     Fetches start with a wait of `max_wait_ms`. Each empty response doubles the wait, up to this limit. A long wait adds
     no latency, because a broker responds as soon as a record arrives.
@@ -114,10 +114,10 @@ class Reader:
         self._on_error = on_error
         self._clock = clock
         self._positions: dict[TopicPartition, int] = {}
-        """Each partition's next offset, or EARLIEST or LATEST. Partitions that returned records most recently come
-        last."""
+        """Where to read next in each partition: an offset, EARLIEST or LATEST. The partitions that have most recently
+        returned records come last."""
         self._brokers: dict[TopicPartition, int] = {}
-        """The broker that each partition is read from, where that broker is known."""
+        """The broker that each partition is read from. A partition has no entry until its broker is known."""
         self._followed: dict[TopicPartition, float] = {}
         """The partitions that are fetched from a nearby follower (KIP-392).
 
@@ -129,7 +129,7 @@ class Reader:
         """The time since which each missing topic has been unknown."""
         self._looks_next = 0.0
         self.discarded_bytes = 0
-        """The bytes of fetched records that were discarded because they arrived too late.
+        """The total size of the fetched records that were discarded because they arrived too late.
 
         They arrived after the caller had changed the partition's position, or had stopped reading the partition.
         """
@@ -137,8 +137,8 @@ class Reader:
     def add(self, positions: Mapping[TopicPartition, int], epochs: Mapping[TopicPartition, int] | None = None) -> None:
         """Starts reading partitions, or seeks in those that are already being read.
 
-        Each value in `positions` is an offset, EARLIEST or LATEST. `epochs` has the leader epoch of the record before
-        each offset, where that is known.
+        Each value in `positions` is an offset, EARLIEST or LATEST. `epochs` may give, for a partition, the leader epoch
+        of the record just before that offset.
         """
         self._positions |= positions
         for partition in positions:
@@ -243,10 +243,10 @@ class Reader:
         return failed
 
     def _settle(self, topic: str, error_code: int, leaders: Mapping[int, int]) -> list[Fetched]:
-        """Applies the Metadata response for one topic. `leaders` has the leader's broker id by partition number.
+        """Applies the Metadata response for one topic. `leaders` maps each partition number to its leader's broker id.
 
-        If the topic has a non-retriable error, or has been missing for a while, returns a `Fetched` with that error for
-        each partition.
+        If the topic has a non-retriable error, or has been unknown to the cluster for MISSING_S, returns a `Fetched`
+        with that error for each partition.
         """
         wanted = [each for each in self._positions if each.topic == topic and each not in self._brokers]
         if error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
@@ -362,8 +362,8 @@ class Reader:
 
         While a broker has no new records, the reader sends long fetches, which wait longer than `max_wait_ms`. The
         caller may seek or add a partition during a long fetch. The new positions could then be fetched only after the
-        long fetch has ended. In that case this method returns True. The reader then closes the connection, because
-        there is no other way to cancel a fetch.
+        long fetch has ended. If this method returns True, the reader closes the connection, because there is no other
+        way to cancel a fetch.
         """
         is_long = link.sent is not None and link.wait_ms > self._config.max_wait_ms
         return is_long and not positions.items() <= link.asked.items()

@@ -43,7 +43,7 @@ def reassignments(client: Client) -> dict[TopicPartition, Reassignment]:
 
 
 def reassignments_if_available(client: Client) -> dict[TopicPartition, Reassignment]:
-    """Returns the reassignments in progress, or an empty dict if the cluster is too old or denies the request."""
+    """Returns the reassignments in progress, or an empty dict if the cluster lacks the API or denies the request."""
     try:
         return reassignments(client)
     except (UnsupportedApiError, RefusedError):

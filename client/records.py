@@ -17,7 +17,7 @@ def delete_records(
 ) -> tuple[dict[TopicPartition, int], dict[TopicPartition, RefusedError]]:
     """Deletes the records before an offset in each partition.
 
-    Returns the new log start offsets, and the errors of the partitions that were rejected or stayed unavailable. A
+    Returns the new log start offsets, and an error for each partition whose deletion was rejected or timed out. A
     failure in one partition does not stop the deletion in the others.
     """
     begins: dict[TopicPartition, int] = {}

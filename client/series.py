@@ -19,7 +19,8 @@ def with_series_access(settings: Settings) -> Settings:
 
 
 def ask_series(client: Client, broker: Address, call: ReadSeries) -> SeriesReply | None:
-    """Reads time series from a broker, without retries. Returns None for Apache Kafka and releases up to 0.6.
+    """Reads time series from a broker, without retries. Returns None if the broker runs Apache Kafka, or Barnabas 0.6
+    or older.
 
     The client needs the settings returned by `with_series_access`. Raises ClientError.
     """

@@ -1,4 +1,4 @@
-"""The properties of Kafka's admin client that apply to this client.
+"""The settings of Barnabas's client, read from a subset of the properties of Kafka's admin client.
 
 Unsupported security settings are rejected, because an error is better than a connection that is unencrypted without the
 user's knowledge. Counterpart: `AdminClientConfig`.
@@ -25,7 +25,8 @@ class Settings(NamedTuple):
     api_timeout_s: float = 60.0
     """The timeout of a call, including retries."""
     contact_timeout_s: float = 60.0
-    """The timeout of a call while no node has responded yet, for example because the bootstrap address is wrong."""
+    """The timeout for calls until some node has responded for the first time. It limits the wait if the bootstrap
+    address is wrong, for example."""
     setup_timeout_s: float = 10.0
     """The longest timeout of one connection attempt."""
     first_setup_timeout_s: float = math.inf
@@ -36,7 +37,7 @@ class Settings(NamedTuple):
     keeps_trying: bool = False
     """Whether the caller retries failed calls in its own loop.
 
-    If so, the client gives up early on its first attempt to connect to an address, because more attempts will follow.
+    If so, the client's first attempt to connect to an address has a short timeout, because more attempts will follow.
     """
     backoff_s: float = 0.1
     backoff_max_s: float = 1.0
@@ -45,8 +46,8 @@ class Settings(NamedTuple):
     has_fixed_deadlines: bool = False
     """Whether a request times out at its deadline even while its data is still being transferred.
 
-    By default, progress extends the deadline. This is True if the user has set a time limit for the whole call, which
-    must then be kept.
+    By default, progress extends the deadline. This field is True if the user has set a time limit for the whole call,
+    because that limit must not be exceeded.
     """
 
 

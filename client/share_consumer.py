@@ -1,8 +1,8 @@
 """A member of a share group: it acquires records, and acknowledges them. Not thread-safe.
 
-This consumer acquires no more records than its caller asks for (KIP-1206). librdkafka cannot be used for that, because
-it always acquires whole batches. The surplus records would have to be released unread, and each release counts as a
-failed delivery. The broker would finally archive records that nobody had processed.
+This consumer acquires no more records than its caller asks for (KIP-1206). librdkafka cannot keep to such a limit,
+because it always acquires whole batches. The surplus records would have to be released unread, and each release counts
+as a failed delivery. The broker would eventually archive records that nobody had processed.
 
 Counterpart: KafkaShareConsumer.
 """
@@ -40,7 +40,8 @@ A member also sends heartbeats at this short interval while a subscribed topic i
 QUIET_S: Final = 5.0
 """How long a retriable error must last before it is reported.
 
-Short errors are normal for a cluster's first share group, which has to wait until the internal topics are created.
+Short-lived errors are normal for a cluster's first share group, which has to wait until the internal topics are
+created.
 """
 _RECORD_LIMIT: Final = 1
 _OPEN: Final = 0
@@ -113,7 +114,8 @@ class ShareConsumer:
         """Whether the last poll fetched from all assigned partitions without an error."""
 
     def poll(self, timeout_s: float, records_max: int) -> list[AcquiredRecords]:
-        """Acquires up to `records_max` records, from the first leader that has any.
+        """Acquires up to `records_max` records. The partition leaders are asked in turn, until one of them returns
+        records.
 
         Raises ClientError for non-retriable errors.
         """
@@ -136,7 +138,7 @@ class ShareConsumer:
             return []
 
     def acknowledge(self, partition: TopicPartition, outcomes: Mapping[int, Acknowledgement]) -> None:
-        """Sends the acknowledgements for acquired records, given by offset, to the partition's leader.
+        """Sends acknowledgements for acquired records to the partition's leader. `outcomes` is keyed by offset.
 
         If that fails, the error goes to `on_error`, and the records may be delivered again.
         """

@@ -74,7 +74,7 @@ def describe_once(client: Client, coordinator: Node, group: str) -> Group:
 def start_offsets(client: Client, group: str) -> dict[TopicPartition, Position | None]:
     """Returns a share group's start offsets, for all partitions that the group knows.
 
-    A partition's value is None if its leader has not stored a start offset yet.
+    The value is None if the partition's leader has not stored a start offset yet.
     """
 
     def attempt() -> dict[TopicPartition, Position | None]:

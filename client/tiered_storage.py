@@ -1,4 +1,4 @@
-"""Reads the state of partitions in tiered storage. Only Barnabas reports it.
+"""Reads the state of partitions in tiered storage. Only Barnabas brokers report this state.
 
 This covers each partition's size in the object store, how far uploads lag behind, and whether its remote segments
 exist.
@@ -18,7 +18,7 @@ from protocol.ids import TopicPartition
 
 
 def tiered_partitions_of(client: Client, broker: int) -> list[TieredPartition]:
-    """Returns the tiered partitions that a broker leads. Nothing is retried."""
+    """Returns the tiered partitions that a broker leads. A failed request is not retried."""
     return ask_status(client, broker, PARTITIONS_KEY, TieredPartition)
 
 

@@ -23,7 +23,7 @@ T = TypeVar("T")
 def ask_time_lags(client: Client, broker: int, group: str | None = None) -> list[GroupLag]:
     """Returns the time lag of all groups that a broker coordinates.
 
-    If `group` is given, it returns only that group, and includes the lag in each partition.
+    If `group` is given, the result covers only that group, and includes the lag in each partition.
 
     Nothing is retried.
     """
@@ -31,7 +31,7 @@ def ask_time_lags(client: Client, broker: int, group: str | None = None) -> list
 
 
 def ask_backlogs(client: Client, broker: int) -> list[Backlog]:
-    """Asks a broker which of its groups have records that may have been unread for too long.
+    """Asks a broker which of its groups may have left records unread for too long.
 
     The answer covers only the groups that this broker coordinates. The request is not retried.
     """

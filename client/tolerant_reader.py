@@ -19,7 +19,9 @@ T = TypeVar("T")
 class Report(Generic[T]):
     value: T
     unknown_rows: list[Any]
-    """If the report is a list, the rows that this release cannot decode, for example because their kind is new."""
+    """The rows that this release cannot decode, for example because they are of a new kind. Only a report that is a
+    list has rows.
+    """
     unknown_fields: dict[str, Any]
     """The fields that this release does not know, by path, such as `.report.disks.queue_length`.
 

@@ -48,8 +48,8 @@ class Partition(NamedTuple):
         """The brokers that are most likely to have all committed records, and so are the candidates for leader.
 
         These are normally the ISR. But in a cluster with eligible leader replicas (ELR, KIP-966), the ISR becomes empty
-        when its last replica fails. So the result is the first non-empty list of these four: the ISR, the ELR, the last
-        known ELR, and all replicas.
+        when its last replica fails. So the result is the first of these lists that is not empty: the ISR, the ELR, the
+        last known ELR, and all replicas.
         """
         return self.isr or self.elr or self.last_known_elr or self.replicas
 
@@ -108,9 +108,9 @@ def all_topics(client: Client) -> list[Topic]:
 def find_hidden_topics(client: Client, names: Collection[str]) -> list[str]:
     """Returns the topics in `names` that the user may not describe.
 
-    The permission is tested with a ListOffsets request, which can go to any broker. Metadata is avoided on purpose. A
-    denied Metadata request is the typical sign of an application that lacks an ACL, so it would mislead the cluster's
-    operator.
+    The permission is tested with a ListOffsets request, which can go to any broker. A Metadata request is avoided on
+    purpose. A denied Metadata request is the typical sign of an application that lacks an ACL, so it would mislead the
+    cluster's operator.
     """
     if not names:
         return []
@@ -215,7 +215,7 @@ def partitions_to_write(client: Client, topic: str) -> tuple[int, bool]:
     """Returns (a topic's partition count, whether this call has auto-created the topic).
 
     A missing topic is auto-created if the cluster allows that, as it would be for a producer. Raises RefusedError if
-    the topic still does not exist then.
+    the topic is missing and is not auto-created.
     """
     wanted = [MetadataRequest.MetadataRequestTopic(name=topic)]
     creates = False
@@ -282,7 +282,7 @@ def create_topics(
 def _batches(topics: Sequence[NewTopic]) -> Iterator[list[NewTopic]]:
     """Splits the topics into lists that each fit into one CreateTopics request.
 
-    A controller refuses a request that needs more than 10,000 metadata records.
+    A controller refuses a request that would write more than 10,000 metadata records.
     """
     batch: list[NewTopic] = []
     records = 0

@@ -1,8 +1,8 @@
 """Lists and describes transactions. Also finds and aborts hanging transactions (KIP-664).
 
-A transaction hangs if a partition still waits for the commit or abort marker, but the coordinator no longer knows the
-transaction. Such a transaction never ends, and blocks read_committed consumers. Counterparts: `Admin.listTransactions`,
-`describeTransactions`, `describeProducers`, `abortTransaction`, `fenceProducers`.
+A transaction hangs if a partition still waits for the commit or abort marker, but the coordinator no longer knows about
+the transaction. Such a transaction never ends, and blocks read_committed consumers. Counterparts:
+`Admin.listTransactions`, `describeTransactions`, `describeProducers`, `abortTransaction`, `fenceProducers`.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ ONGOING: Final = "Ongoing"
 ENDED: Final = frozenset({"Empty", "CompleteCommit", "CompleteAbort", "Dead"})
 """The transaction states that mean that no transaction is in progress.
 
-In these states, no partition should be waiting for a commit or abort marker from the producer.
+In these states, no partition should be waiting for the transaction's commit or abort marker.
 """
 QUICK_ATTEMPTS: Final = 20
 QUICK_PAUSE_S: Final = 0.05
@@ -63,7 +63,7 @@ class OpenTransaction(NamedTuple):
 
 
 def list_transactions(client: Client, states: Collection[str] = (), longer_than_ms: int = -1) -> list[Listing]:
-    """Lists the transactional ids, sorted by name. An id is missing if its coordinator is unavailable."""
+    """Lists the transactional ids, sorted by name. An id is left out if its coordinator is unavailable."""
 
     def attempt() -> list[Listing]:
         found = client.map(lambda each: list_transactions_at(client, each, states, longer_than_ms), client.view().nodes)
@@ -88,11 +88,11 @@ def list_transactions_at(
 
 
 def find_transactions(client: Client, is_enough: Callable[[list[Listing]], bool]) -> list[Listing]:
-    """Lists transactional ids, and waits for unavailable coordinators only if the caller needs their part.
+    """Lists transactional ids, and waits for unavailable coordinators only if the caller needs the missing ids.
 
-    It first lists the ids of the coordinators that are available now, and passes that list to `is_enough`. If
-    `is_enough` returns True, that list is the result. Otherwise this waits for all coordinators, and raises
-    UnreachableError on timeout.
+    This function first gets the transactional ids from the coordinators that are available now, and passes that list to
+    `is_enough`. If `is_enough` returns True, that list is the result. Otherwise the function waits for all
+    coordinators, and raises UnreachableError on timeout.
     """
     found = list_transactions(client)
     if is_enough(found):

@@ -25,7 +25,7 @@ class NewPassword(NamedTuple):
 def alter_passwords(
     client: Client, user: str, passwords: Mapping[ScramMechanism, NewPassword], removed: Iterable[ScramMechanism] = ()
 ) -> None:
-    """Sets and removes a user's SCRAM passwords.
+    """Sets a user's SCRAM `passwords`, and removes the user's passwords for the mechanisms in `removed`.
 
     Only salted hashes are sent, so the server cannot easily tell that a password is empty. An empty password is
     therefore rejected here, as in Kafka's admin client.
@@ -63,7 +63,9 @@ def alter_passwords(
 
 
 def describe_passwords(client: Client, users: Iterable[str] = ()) -> dict[str, dict[str, int]]:
-    """Returns the SCRAM iteration counts of `users`, by user and then by mechanism. Empty `users` means all users."""
+    """Returns the SCRAM iteration counts of `users`, by user and then by mechanism. If `users` is empty, all users are
+    included.
+    """
     from protocol.messages.describe_user_scram_credentials import (
         DescribeUserScramCredentialsRequest,
         DescribeUserScramCredentialsResponse,

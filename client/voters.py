@@ -47,7 +47,7 @@ def remove_voter(client: Client, node_id: int, directory_id: Uuid) -> None:
 
 
 def _to(client: Client) -> int:
-    """Returns the node to which a request that adds or removes a voter must go.
+    """Returns the node to ask in order to add or remove a voter.
 
     A client that is connected to controllers must use the active controller. Other clients may use any broker, which
     forwards the request.

@@ -39,7 +39,7 @@ class Brokers(NamedTuple):
 
 
 def brokers_in(address: str, patience_s: float = PATIENCE_S, at_least: int = 1) -> Brokers:
-    """Returns the brokers that are registered in ZooKeeper. It waits until their number reaches `at_least`.
+    """Returns the brokers that are registered in ZooKeeper. Waits until there are `at_least` brokers.
 
     `address` is HOST:PORT,HOST:PORT/CHROOT. Raises ClientError.
     """

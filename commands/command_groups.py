@@ -1,4 +1,4 @@
-"""Groups the commands by task, for `barnabas --help` and the reference."""
+"""Groups the commands by task, for `barnabas --help` and the manual's command reference."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ GROUPS: Final = {
     "moving from ZooKeeper": ("migrate", "bridge"),
     "this program": ("completion", "version"),
 }
-"""The command names under each heading of the help. The most used come first."""
+"""The command names under each heading of the help. The most frequently used commands come first."""
 
 
 def grouped(commands: Commands) -> Iterator[tuple[str, dict[str, str]]]:

@@ -1,7 +1,7 @@
-"""Lets root work in a node's directories with only the permissions of their owner.
+"""Lets a command that runs as root work in a node's directories with only the permissions of the directories' owner.
 
-The service user could put symbolic links into these directories. If a command that runs as root followed these links,
-it could overwrite any file on the machine.
+The owner, normally the service user, could put symbolic links into these directories. If a command that runs as root
+followed these links, it could overwrite any file on the machine.
 """
 
 from __future__ import annotations
@@ -86,7 +86,8 @@ def run_as_owner(directories: Sequence[str], work: Callable[[], T]) -> T:
 def _can_read(path: Path) -> bool:
     """Whether the effective user can open the path for reading.
 
-    `os.access` is not used, because before glibc 2.33 and Linux 5.8 it answers for the real user, root.
+    `os.access` is not used, because before glibc 2.33 and Linux 5.8 it checks the permissions of the real user (root)
+    instead.
     """
     try:
         os.close(os.open(path, os.O_RDONLY | os.O_NONBLOCK))

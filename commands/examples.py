@@ -10,8 +10,8 @@ import re
 from typing import Final, NoReturn
 
 SHOWN_MAX: Final = 3
-"""The most examples shown in the help of a command that has actions, such as `topic` with `create` and `list`. Each
-action's help has its own examples.
+"""The maximum number of examples in the help of a command that has actions. For example, `topic` has the actions
+`create` and `list`. Each action's help has its own examples.
 """
 _EXAMPLES: Final = r"""
 topic create orders -p 3

@@ -1,4 +1,4 @@
-"""Reads the files into which people type secrets. No error message or warning quotes the content of these files."""
+"""Reads hand-written files that hold secrets. No error message or warning quotes the content of these files."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ Word processors and chat programs replace plain quotes with typographic ones.
 _QUOTED: Final = re.compile(rf"[{_QUOTES}](.*?)[{_QUOTES}](?:\s+[#;].*)?")
 _COMMENT: Final = re.compile(r"\s+[#;].*")
 _INVISIBLE: Final = re.compile("[\u200b-\u200f\u2060\ufeff\x1a]")
-"""Matches invisible characters that come with text copied from a web page, or from concatenating files."""
+"""Matches invisible characters that get into a file when someone pastes from a web page or concatenates files."""
 
 
 def read_secret_text(file: str | Path) -> str:

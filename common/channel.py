@@ -1,9 +1,9 @@
 """The message format between a node and its child processes, and the functions with which a child uses the socket.
 
 A message has three parts. First comes a header with the message's length and its number of file descriptors. Then the
-descriptors follow in groups, and each group is sent along with one byte of data. The last part is a pickle.
+descriptors follow, several at a time, each time with one byte of data. The last part is a pickle.
 
-Both ends are the same program under the same user, so they trust each other's pickles. The node's end is in
+The node and its child run the same program as the same user, so they trust each other's pickles. The node's end is in
 `broker/environment/child_process.py`.
 """
 

@@ -11,7 +11,7 @@ FAILED: Final = 1
 UNUSABLE: Final = 2
 """The exit code for an invalid command line or configuration."""
 SIGNALLED: Final = 128
-"""The base of the exit code for a process that a signal has ended. As in shells, the signal's number is added."""
+"""As in shells, a process that a signal has ended gets this value plus the signal's number as its exit code."""
 
 
 def unusable(what: str, why: object) -> int:

@@ -24,7 +24,7 @@ def host_name(authority: str) -> str | None:
 def is_own(name: str, names: Collection[str]) -> bool:
     """Whether the host name from a Host header is safe to accept.
 
-    The configured `names`, localhost and IP addresses are safe, because a DNS rebinding attack cannot use them.
+    IP addresses, localhost and the host names in `names` are safe, because a DNS rebinding attack cannot use them.
     """
     if name in names or name == "localhost" or name.endswith(".localhost"):
         return True

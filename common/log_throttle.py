@@ -1,6 +1,6 @@
 """Rate limiting for log messages.
 
-An operation that is retried every few milliseconds fails for the same reason each time. Such an error message is logged
+An operation may be retried every few milliseconds, and fail with the same error each time. The error is logged
 immediately the first time, and then once per period. The caller passes the current time, in the same unit as the
 period.
 """

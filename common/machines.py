@@ -11,7 +11,10 @@ from itertools import combinations
 from typing import NamedTuple, TypeAlias
 
 Machine: TypeAlias = str | int
-"""Identifies a machine: by host name, or by node id for a node that counts as a machine of its own."""
+"""Identifies a machine, normally by its host name.
+
+If a node is assumed to have a machine to itself, the node id identifies that machine.
+"""
 
 
 def find_machines(hosts: Mapping[int, str | None]) -> dict[int, Machine]:
@@ -80,9 +83,10 @@ class Topology:
         return Overlap(machines, racks)
 
     def keeps_spread(self, replicas: Iterable[int], source: int, target: int) -> bool:
-        """Whether a partition's replicas stay at least as well spread if one moves from broker `source` to `target`.
+        """Whether a partition's replicas stay at least as well spread if one replica moves from broker `source` to
+        `target`.
 
-        The spread over both machines and racks counts.
+        Both machines and racks are considered.
         """
         if self._is_flat:
             return True

@@ -1,4 +1,4 @@
-"""Detects how Barnabas is installed, and builds the command that adds an optional Python package."""
+"""Detects how Barnabas is installed, and builds the command that installs an optional Python package."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ The file is in the release's folder, next to the folder `python`. It contains th
 
 
 def find_package_prefix() -> Path | None:
-    """Returns the folder in which the server package installed Barnabas, or None for any other kind of installation."""
+    """Returns the folder in which Barnabas is installed, or None unless it was installed from the server package."""
     release = Path(sys.prefix).parent
     return release.parents[1] if release.parent.name == "releases" and (release / RELEASE_FILE).exists() else None
 
@@ -24,7 +24,7 @@ def find_package_prefix() -> Path | None:
 def install_command(package: str) -> str:
     """Returns the command that installs a package into this process's Python environment.
 
-    In an environment that uv has created, the command uses uv, because there is no pip.
+    The command uses uv if the environment has no pip, as is usual when uv has created the environment.
     """
     python = shlex.quote(sys.executable)
     if find_spec("pip") is None:

@@ -59,8 +59,8 @@ class PeerErrorLog:
         """Records an ongoing error with a peer, and logs it if a log message is due.
 
         `subject` and `cause` together form a sentence, such as "controller 2 at host:9093" and "cannot be reached".
-        `detail` is appended to that sentence. The same `key` and `cause` are logged at most once a minute, even if
-        `detail` changes.
+        `detail` is appended to that sentence. An error with the same `key` and `cause` is logged at most once a minute,
+        even if `detail` changes.
 
         An error is logged only after it has lasted for `log_after_s`, counted from the first report with its `key`. If
         the caller uses one key for unrelated errors, several brief errors would look like one long error. Such a caller

@@ -25,8 +25,8 @@ def is_in_same_service(node_id: int, other_id: int, log_dirs: Collection[str]) -
     """Whether two nodes on one host were started by the same `serve --processes` command.
 
     That command assigns node ids that differ by a multiple of NODE_IDS_APART, and gives each node its own subfolder.
-    The result is True only if both the ids and the folders fit. `log_dirs` are the log directories of the node
-    `other_id`.
+    The result is True only if both the ids and the folders follow this scheme. `log_dirs` are the log directories of
+    the node `other_id`.
     """
     has_own_folders = all(each == folder_of(posixpath.dirname(each), other_id) for each in log_dirs)
     return (node_id - other_id) % NODE_IDS_APART == 0 and bool(log_dirs) and has_own_folders

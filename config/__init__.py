@@ -8,8 +8,8 @@ validation all derive from it.
 A setting passes through these steps:
 
 1. `properties.py` reads the file, the environment and `--override`, and records the source of each value.
-2. `single_node.py` adds single-node defaults if there is no file. It adds none if the user describes a cluster, because
-   one replica of the internal topics would silently reduce durability.
+2. `single_node.py` adds single-node defaults if there is no file. These defaults give the internal topics only one
+   replica, which would silently reduce a cluster's durability. So they are not added if the user describes a cluster.
 3. `node_config.py` parses all keys and reports all errors at once.
 4. `checks.py` finds contradictions (errors), unsupported settings that matter for security or durability (refusals),
    and harmless settings without effect (notices).

@@ -27,7 +27,7 @@ class ApplyRequest(msgspec.Struct, frozen=True):
     registry_url: str | None
     """The URL of the node's own schema registry, if it has one."""
     reads_environment: bool
-    """Whether the helper process may take its schema registry's URL and client settings from environment variables."""
+    """Whether the helper process may take the schema registry's URL and client settings from environment variables."""
     is_new_cluster: bool
     expects_brokers: bool
     """Whether more brokers may still join the cluster."""
@@ -61,8 +61,6 @@ class ApplyReport(msgspec.Struct, frozen=True, kw_only=True):
     problems: list[str] = []
     """The reasons why the cluster file was not applied, or was applied only partly."""
     possible_topics: list[str] = []
-    """The names of topics that the cluster file might declare. This is a guess, made only if the file cannot be
-    parsed.
-    """
+    """If the cluster file cannot be parsed, a guess at the names of the topics that it declares. Otherwise empty."""
     is_temporary: bool = False
     """Whether a later attempt to apply the cluster file may succeed."""

@@ -11,7 +11,7 @@ _PACKAGE: Final = "org.apache.kafka.coordinator.group.assignor."
 
 
 def served_assignors(named: Iterable[str]) -> tuple[str, ...]:
-    """Returns the assignors in `named` that this broker supports, in order.
+    """Returns the assignors in `named` that this broker supports, keeping their order.
 
     If the broker supports none of `named`, this returns all supported assignors.
     """

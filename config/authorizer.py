@@ -1,6 +1,7 @@
 """Authorization settings: whether there is an authorizer, and the settings of Kafka's StandardAuthorizer.
 
-Kafka treats these as plug-in settings, so they are not in the key table. Counterpart: StandardAuthorizer.configure.
+Kafka treats these as plug-in settings, so they are not in the table of broker configuration keys. Counterpart:
+StandardAuthorizer.configure.
 """
 
 from __future__ import annotations
@@ -61,7 +62,7 @@ def refusal(config: NodeConfig) -> str | None:
 
 
 def successor(name: str) -> str:
-    """Returns the class name that replaces a ZooKeeper-based authorizer in KRaft.
+    """If `name` is the class name of a ZooKeeper-based authorizer, returns the class name of its KRaft replacement.
 
     Other names are returned unchanged.
     """

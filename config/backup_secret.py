@@ -1,4 +1,4 @@
-"""Parses the secret of an encrypted backup, which comes from a setting or an environment variable."""
+"""Parses the secret of an encrypted backup. The secret comes from a setting or an environment variable."""
 
 from __future__ import annotations
 

@@ -82,12 +82,12 @@ _POOLS = (
 
 
 def is_store_key(name: str) -> bool:
-    """Whether the key belongs to a listener's key store or trust store."""
+    """Whether the setting `name` configures a listener's key store or trust store."""
     return name.startswith("listener.name.") and name.endswith(tuple(STORE_KEYS))
 
 
 def alternatives(name: str) -> tuple[str, ...]:
-    """Returns a key and its synonyms in order of precedence. The first of these keys that is set takes effect."""
+    """Returns a setting's name and its synonyms, in order of precedence. If several are set, the first takes effect."""
     return _ALTERNATIVES_OF.get(name, (name,))
 
 
@@ -214,7 +214,7 @@ def _listener_problems(before: NodeConfig, after: NodeConfig) -> Iterator[str]:
 
 
 def _fixed_settings(config: NodeConfig, listener_name: str) -> dict[str, str]:
-    """Returns the settings of a listener that cannot change while the listener is open."""
+    """Returns those listener settings that cannot change while the listener is open."""
     prefix = f"listener.name.{listener_name.lower()}."
     renewable = STORE_KEYS | _CLUSTER_WIDE_LISTENER_KEYS
     return {

@@ -1,8 +1,8 @@
-"""Cross-key validation, and the settings that a node must not ignore silently.
+"""Checks that a node's settings are consistent, and finds the settings that the node must not ignore silently.
 
 `relation_problems` are errors: the settings contradict each other. `refusals` are unsupported settings that cannot be
-ignored without weakening security or durability. `notices` are harmless settings without effect. Pure functions over a
-NodeConfig. Counterpart: `KafkaConfig.validateValues`, `GroupCoordinatorConfig`, `ShareGroupConfig`.
+ignored without weakening security or durability. `notices` are harmless settings without effect. All three are pure
+functions of a NodeConfig. Counterpart: `KafkaConfig.validateValues`, `GroupCoordinatorConfig`, `ShareGroupConfig`.
 """
 
 from __future__ import annotations
@@ -115,8 +115,8 @@ def relation_warnings(config: NodeConfig) -> list[str]:
 
 
 def _for_no_listener(config: NodeConfig) -> Iterator[str]:
-    """Yields warnings about listener-prefixed keys that match no listener. As in Kafka, the prefix must be lower
-    case."""
+    """Yields a warning for each `listener.name.NAME.*` setting whose NAME matches no listener. As in Kafka, NAME must
+    be in lower case."""
     names = {name.lower() for name in config.listener_security_protocol_map}
     for key in sorted(config.original):
         match = _LISTENER_KEY.fullmatch(key)
@@ -130,8 +130,8 @@ def _for_no_listener(config: NodeConfig) -> Iterator[str]:
 
 
 def find_key(name: str) -> ConfigKey | None:
-    """Returns the definition of a broker key, whose name may have the form `listener.name.NAME.KEY`; None if it is
-    unknown.
+    """Returns the definition of a broker setting, or None if the setting is unknown. `name` may have the form
+    `listener.name.NAME.KEY`.
     """
     key = BROKER_KEYS.get(name) or tiered_storage.find_plugin_key(name)
     match = None if key else _LISTENER_KEY.fullmatch(name)
@@ -167,7 +167,9 @@ def refusals(config: NodeConfig) -> dict[str, str]:
 
 
 def notices(config: NodeConfig) -> list[str]:
-    """Returns the keys that are set to a non-default value, but have no effect and are harmless to ignore."""
+    """Returns the configuration keys that are set to a non-default value, but have no effect and are harmless to
+    ignore.
+    """
     found: list[str] = []
     for name, text in config.original.items():
         key = find_key(name)

@@ -19,7 +19,7 @@ from config.key_scopes import Scope, find_scope, find_table_name
 from config.safest_values import COMPARED_KEYS, find_differences, list_synonyms, read_value
 
 ClusterSettings: TypeAlias = Mapping[str, str | None]
-"""The cluster-wide settings of one node, as text, by key.
+"""One node's values of the settings that should be equal on all nodes, as text, by key.
 
 Keys that are not set are absent. A value is None if it is hidden because it may be a secret.
 """
@@ -40,7 +40,7 @@ class Conflict(NamedTuple):
 def select_cluster_settings(settings: ClusterSettings) -> dict[str, str | None]:
     """Returns the settings that apply to the whole cluster, with None for secret values.
 
-    Unknown keys are left out: they have no effect, and may be a plug-in's secrets.
+    Unknown keys are left out: they have no effect, and their values may be a plug-in's secrets.
     """
     selected = {}
     for name, value in sorted(settings.items()):

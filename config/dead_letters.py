@@ -1,7 +1,7 @@
 """The settings that decide whether a topic accepts dead letters from share groups.
 
-The broker writes dead letters with its own permissions. So a topic must opt in: its name must have the cluster's prefix
-for dead letter topics, and its settings must enable dead letters. Counterpart:
+The broker writes dead letters with its own permissions, not with a client's. So a topic must opt in to receive them:
+its name must have the cluster's prefix for dead letter topics, and its settings must enable dead letters. Counterpart:
 ShareGroupDLQStateManager.validateDlqTopic.
 """
 
@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import Final
 
 DEAD_LETTERS_VERSION: Final = 2
-"""The level of share.version from which groups have dead letter topics."""
+"""The lowest level of share.version that supports dead letter topics."""
 TOPIC_NAME: Final = "errors.deadletterqueue.topic.name"
 ENABLE: Final = "errors.deadletterqueue.group.enable"
 PREFIX: Final = "errors.deadletterqueue.topic.name.prefix"
@@ -24,7 +24,10 @@ The header is added only if the share group is configured to copy values. Apache
 
 
 def problem_with_topic(name: str, prefix: str, *, may_create: bool, is_enabled: bool | None) -> str | None:
-    """Returns why a topic cannot be a dead letter topic, or None. `is_enabled` is None if the topic does not exist."""
+    """Returns why a topic cannot be a dead letter topic, or None if it can.
+
+    `is_enabled` says whether the topic's settings enable dead letters. It is None if the topic does not exist.
+    """
     if not name:
         return f"{TOPIC_NAME} is empty"
     if name.startswith("__"):

@@ -1,4 +1,4 @@
-"""Raises the process's limit of open files for a node or a gateway, as the JVM does."""
+"""Increases the open file limit of a node's or a gateway's process, as the JVM does."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ DESCRIPTORS_MAX: Final = 1_048_576
 
 
 def raise_descriptor_limit() -> int:
-    """Raises the limit of file descriptors as far as the system allows, and returns the new limit."""
+    """Increases the file descriptor limit as far as the system allows, and returns the new limit."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     wanted = DESCRIPTORS_MAX if hard == resource.RLIM_INFINITY else hard
     while soft != resource.RLIM_INFINITY and soft < wanted:

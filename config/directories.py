@@ -32,7 +32,7 @@ def choose_folders(key: str, written: str, as_latin_1: str | None) -> tuple[str,
 
     `written` is the value as the user meant it, and `as_latin_1` is the value as Apache Kafka would misread it. Where
     the two spellings of a path differ, the directory with more content is chosen. Returns the setting's value with the
-    chosen paths, and notices to log.
+    chosen paths, and a list of notices for the caller to log.
 
     Raises ConfigError for a path in quotes, unless a directory with that literal name exists.
     """
@@ -77,7 +77,9 @@ def is_quoted(text: str) -> bool:
 
 
 def escape_path(text: str) -> str:
-    """Escapes a text for a properties file, so that it reads the same in any encoding."""
+    """Escapes a text for a properties file, so that the text is parsed the same whichever encoding the reader
+    assumes.
+    """
     units = text.encode("utf-16-be", "surrogatepass")
     codes = (units[at] << 8 | units[at + 1] for at in range(0, len(units), 2))
     return "".join(chr(code) if 0x20 <= code < 0x7F and code != 0x5C else f"\\u{code:04x}" for code in codes)

@@ -2,11 +2,11 @@
 
 A topic's setting comes from the first of these layers that has it: the topic's own settings, this broker's dynamic
 settings, the cluster-wide dynamic defaults, server.properties, and the built-in default. In all layers but the first, a
-topic key has other names (synonyms), such as `log.retention.ms` for `retention.ms`.
+topic setting has other names (synonyms), such as `log.retention.ms` for `retention.ms`.
 
-`ConfigLayers` holds these layers, and provides values, validation and DescribeConfigs entries. Pure; the dynamic values
-come from the metadata image. Counterpart: `DynamicBrokerConfig`, `ServerTopicConfigSynonyms`, `LogConfig.validate`,
-`GroupConfig`, `ConfigHelper` (KIP-226, KIP-339, KIP-412, KIP-1142).
+`ConfigLayers` holds these layers, and provides values, validation and DescribeConfigs entries. This module does no I/O.
+The dynamic values come from the metadata image. Counterpart: `DynamicBrokerConfig`, `ServerTopicConfigSynonyms`,
+`LogConfig.validate`, `GroupConfig`, `ConfigHelper` (KIP-226, KIP-339, KIP-412, KIP-1142).
 """
 
 from __future__ import annotations
@@ -103,7 +103,7 @@ _GROUP_KEYS_ALONE = {
 }
 _STREAMS_ASSIGNOR = "streams.assignor.name"
 _STREAMS_ASSIGNORS = "group.streams.assignors"
-"""The broker key that lists the assignors from which a streams group may choose. The first is the default."""
+"""The broker setting that lists the assignors available to streams groups. The first assignor is the default."""
 
 
 class ConfigSource(IntEnum):
@@ -163,8 +163,8 @@ class ConfigLayers:
     ) -> None:
         """Applies the dynamic settings on top of the `static` configuration.
 
-        `cluster_default` has the settings for all brokers, and `broker` those for this broker. A dynamic value is
-        ignored if it is invalid, or contradicts other settings.
+        `cluster_default` has the settings for all brokers, and `broker` has the settings for this broker only. A
+        dynamic value is ignored if it is invalid, or contradicts other settings.
         """
         self.static = static
         usable = select_usable(static, cluster_default or {}, broker or {})
@@ -175,7 +175,8 @@ class ConfigLayers:
                 self._topic_defaults[name] = KEEPING_VALUES[name]
 
     def replaced_topic_key(self, ignored: StoredKey) -> str | None:
-        """Returns the name of the topic setting whose default changes because the node ignores a stored broker setting.
+        """Given a dynamic broker setting that the node ignores, returns the topic setting whose default changes as a
+        result.
 
         For example, the stored value of `log.retention.ms` is unusable, so the node ignores it. To avoid deleting
         records by mistake, the node makes "keep forever" the default of the topic setting `retention.ms`. The result is
@@ -214,7 +215,7 @@ class ConfigLayers:
     def check_topic(self, overrides: Mapping[str, str], old_overrides: Mapping[str, str] | None = None) -> None:
         """Checks that a topic's own settings may change from `old_overrides` to `overrides`.
 
-        Each has all of the topic's own settings, not only the changed ones.
+        Each mapping has all of the topic's own settings, not only the changed ones.
 
         Raises ConfigError or its subclass UnknownKeyError.
         """
@@ -283,7 +284,7 @@ class ConfigLayers:
         return _parsed_or(GROUP_KEYS[name], overrides[name], default) if name in overrides else default
 
     def group_number(self, name: str, overrides: Mapping[str, str]) -> int:
-        """Returns a group's effective value for a numeric key, given the group's `overrides`.
+        """Returns a group's effective value for a numeric setting, given the group's `overrides`.
 
         The value is clamped to the minimum and maximum that the broker allows. These limits may have changed since the
         override was set.
@@ -310,7 +311,7 @@ class ConfigLayers:
         }
 
     def group_list(self, name: str, overrides: Mapping[str, str]) -> Sequence[str]:
-        """Returns a group's effective value for a list key, given the group's `overrides`."""
+        """Returns a group's effective value for a list setting, given the group's `overrides`."""
         default = self._group_default(name)
         return as_list(_parsed_or(GROUP_KEYS[name], overrides[name], default) if name in overrides else default)
 
@@ -327,8 +328,8 @@ class ConfigLayers:
 
     @cached_property
     def _topic_entries(self) -> dict[str, ConfigEntry]:
-        """The cached DescribeConfigs entries of a topic without overrides. Caching pays off because most topics
-        override few keys."""
+        """The cached DescribeConfigs entries for a topic that overrides no settings. Caching pays off because most
+        topics override few settings."""
         entries: dict[str, ConfigEntry] = {}
         for key in TOPIC_KEYS.values():
             synonyms = TOPIC_SYNONYMS.get(key.name)
@@ -338,7 +339,8 @@ class ConfigLayers:
         return entries
 
     def describe_broker(self, names: Iterable[str] | None = None) -> list[ConfigEntry]:
-        """Returns this broker's effective configuration, including listener keys and unknown keys that were set."""
+        """Returns this broker's effective configuration, including any per-listener or unknown settings that are
+        set."""
         set_keys = self._set_broker_keys
         return [self._describe_broker_key(key) for key in _select_keys({**BROKER_KEYS, **set_keys}, names, set_keys)]
 
@@ -346,8 +348,8 @@ class ConfigLayers:
     def _set_broker_keys(self) -> dict[str, ConfigKey]:
         """The definitions of the broker keys that are set in any layer, by name.
 
-        The result is cached because DescribeConfigs requests can be frequent: `doctor --watch` sends some at every
-        check.
+        The result is cached because DescribeConfigs requests can be frequent: `doctor --watch` sends such requests at
+        every check.
         """
         texts = merge_layers(self.static.original, self.cluster_default, self.broker)
         return {name: _broker_key(name) for name in texts}
@@ -453,7 +455,7 @@ def _broker_key(name: str) -> ConfigKey:
 
 
 def _check_repetitions(key: ConfigKey | None, text: str) -> None:
-    """Raises BadValueError if a list setting's new value has the same entry twice, as Kafka does.
+    """Raises BadValueError if a list setting's new value has the same entry twice. Kafka rejects such values too.
 
     Only new values are checked. A value that is in server.properties, or is already stored, may have duplicates.
     """
@@ -469,7 +471,7 @@ def _raise_all(problems: list[str]) -> None:
 
 
 def _default_key(name: str) -> str:
-    """Returns the broker key that gives the default of a group key."""
+    """Returns the name of the broker setting that provides the default for the group setting `name`."""
     if name == _STREAMS_ASSIGNOR:
         return _STREAMS_ASSIGNORS
     return name if name in OWN_KEYS else f"group.{name}"

@@ -1,8 +1,8 @@
 """The topics that a node creates at startup: KAFKA_CREATE_TOPICS, as in wurstmeister/kafka.
 
 An example is `orders:3:1,settings:1:1:compact`. Each topic has a name, a partition count, a replica count and a
-cleanup.policy. Omitted parts get the broker's default. Each character of KAFKA_CREATE_TOPICS_SEPARATOR separates
-topics; the default is a comma.
+cleanup.policy. Omitted parts get the broker's defaults. Topics are separated by commas, or by any of the characters in
+KAFKA_CREATE_TOPICS_SEPARATOR if that variable is set.
 """
 
 from __future__ import annotations
@@ -40,8 +40,8 @@ def first_topics(environ: Mapping[str, str]) -> list[FirstTopic]:
 def _unquote(text: str) -> str:
     """Strips the quotes around a variable's value.
 
-    Docker Compose passes on the quotes in `- KEY="VALUE"`. The wurstmeister/kafka image tolerates such quotes, so
-    existing Compose files may have them.
+    With `- KEY="VALUE"`, Docker Compose makes the quotes part of the value. The wurstmeister/kafka image tolerates such
+    quotes, so existing Compose files may have them.
     """
     quoted = re.fullmatch(r"""\s*(?:"([^"]*)"|'([^']*)')\s*""", text)
     return text if quoted is None else quoted[1] or quoted[2] or ""

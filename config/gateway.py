@@ -39,8 +39,8 @@ class ServiceBinding(NamedTuple):
 def service_bindings(config: NodeConfig) -> Iterator[ServiceBinding]:
     """Yields the HTTP services that a node runs, each with its address and properties.
 
-    A service runs if its port is configured. Without that setting, it runs only in the simplest setup: a single node
-    whose listeners the user has not configured.
+    A service runs if its port is configured. Without a configured port, the service runs only in the simplest setup: a
+    single node whose listeners the user has not configured.
 
     Raises ConfigError if a service's properties file cannot be read.
     """
@@ -71,8 +71,8 @@ def service_bindings(config: NodeConfig) -> Iterator[ServiceBinding]:
 def is_customized(config: NodeConfig, binding: ServiceBinding) -> bool:
     """Whether an HTTP service is set up differently from the node's Kafka listeners.
 
-    That is the case if the service has another host or key store, or its own `ssl.client.auth` setting. A client that
-    can connect to the Kafka listeners may then still be unable to use the service.
+    That is the case if the service has its own host, key store or `ssl.client.auth` setting. A client that can connect
+    to the Kafka listeners may then still be unable to use the service.
     """
     properties = binding.properties
     return (
@@ -117,8 +117,8 @@ def protocols_of(binding: ServiceBinding) -> Sequence[str]:
 def listener_for(config: NodeConfig, endpoints: Iterable[Endpoint], protocols: Sequence[str]) -> Endpoint | None:
     """Chooses the broker listener through which an HTTP service, such as the console, connects to the cluster.
 
-    `protocols` lists the usable security protocols, the preferred one first. Returns None if no listener has one of
-    them. The host in the returned endpoint is set to an address that works from the node's own machine.
+    `protocols` lists the usable security protocols, the preferred one first. Returns None if no listener uses any of
+    these protocols. The host in the returned endpoint is set to an address that works from the node's own machine.
     """
     fitting = [
         each

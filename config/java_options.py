@@ -31,7 +31,7 @@ def java_options(environ: Mapping[str, str]) -> dict[str, str]:
 def client_java_options(environ: Mapping[str, str]) -> dict[str, str]:
     """Returns the settings in KAFKA_OPTS that apply to a client.
 
-    These are the settings that a node reads, plus Java's default key store and trust store.
+    A client gets the same settings as a node (`java_options`), plus Java's default key store and trust store.
     """
     stores = {key: value for key, value in _system_properties(environ).items() if key.startswith("javax.net.ssl.")}
     return java_options(environ) | stores

@@ -1,4 +1,4 @@
-"""Classifies broker keys by whether a new node of the same cluster should get their values.
+"""Classifies broker settings (keys) by whether a new node of the same cluster should get their values.
 
 A key is cluster-wide unless one of this module's sets lists it. `tests/unit/config/test_key_scopes.py` fails for a new
 key until someone has classified it.
@@ -28,7 +28,7 @@ class Scope(Enum):
     It is not copied to a new node's server.properties, because the copy would go out of date.
     """
     SIZE = auto()
-    """A setting that depends on the number of nodes, and is computed again for a new node."""
+    """A setting that depends on the number of nodes. A new node's value is computed rather than copied."""
     MACHINE = auto()
 
 
@@ -130,7 +130,7 @@ PATH_KEYS: Final = frozenset(
         "sasl.oauthbearer.assertion.template.file",
     }
 )
-"""The cluster-wide keys that name a file or folder, which must exist on every machine."""
+"""The cluster-wide settings whose value is the path of a file or folder. That path must exist on every machine."""
 _PLUGIN_PREFIXES: Final = {
     "remote.log.storage.manager.impl.prefix": tiered_storage.DEFAULT_PREFIX,
     "remote.log.metadata.manager.impl.prefix": tiered_topics.DEFAULT_PREFIX,
@@ -138,7 +138,7 @@ _PLUGIN_PREFIXES: Final = {
 
 
 def find_table_name(name: str, settings: Mapping[str, str | None]) -> str | None:
-    """Returns the name under which a setting is defined in the key tables, or None if it is unknown.
+    """Returns the name under which a setting is listed in the tables of known settings, or None if it is unknown.
 
     The result can differ from `name` in two ways:
 

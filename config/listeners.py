@@ -126,7 +126,7 @@ def parse_map(key: str, text: str) -> dict[str, str]:
 def effective_protocol_map(
     protocols: dict[str, str], is_explicit: bool, controller_names: list[str], listener_entries: list[str]
 ) -> dict[str, str]:
-    """Returns listener.security.protocol.map with the implied entries for the controller listeners.
+    """Returns listener.security.protocol.map after adding default entries for the controller listeners.
 
     The controller listeners default to PLAINTEXT. They get no default if the user has set the map (`is_explicit`), or
     if any listener is named SSL, SASL_SSL or SASL_PLAINTEXT.

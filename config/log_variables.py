@@ -47,7 +47,8 @@ SUBSYSTEM_OF_LOGGER: Final = {
 
 
 def read_log_levels(environ: Mapping[str, str]) -> tuple[Setting | None, list[str]]:
-    """Returns the value for `barnabas.log.level`, and warnings.
+    """Converts the Log4j variables in `environ` to a value for `barnabas.log.level`. Returns that setting (or None),
+    and a warning for each invalid level.
 
     As in Log4j, an invalid level does not stop the node.
     """

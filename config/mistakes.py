@@ -1,4 +1,4 @@
-"""Detects likely mistakes in a properties file: misspelt keys, shell syntax or another format, quoted values.
+"""Detects likely mistakes in a properties file: misspelt keys, quoted values, and foreign syntax such as a shell's.
 
 Like Apache Kafka, the node ignores unknown keys and takes values literally. But the node warns about likely mistakes.
 If the configuration is invalid, the likely mistakes are instead shown as hints after the error messages. The functions
@@ -27,9 +27,9 @@ _ASSIGNMENT = re.compile(r"(?:-\w+\s+)*[\"']?([A-Za-z][\w.-]*)\s*=")
 
 
 def unknown_key_warning(name: str, value: str, source: str) -> str:
-    """Returns a warning about an unknown key.
+    """Returns a warning about an unknown configuration key.
 
-    `source` is a phrase that says where the key was set, and is printed after the key's name.
+    `source` is a phrase that says where the key was set. The phrase is printed after the key's name.
     """
     if zookeeper_keys([name]):
         return f"{name}{source} has no effect: there is no ZooKeeper for a node with process.roles"
@@ -40,7 +40,8 @@ def unknown_key_warning(name: str, value: str, source: str) -> str:
 def misspelt_folders(config: NodeConfig) -> list[str]:
     """Returns an error for each unknown key that looks like a misspelling of a data directory key, such as log.dirs.
 
-    Ignoring the key would make the node create an empty cluster in the default directory, instead of opening its data.
+    If the node ignored the misspelt key, it would not open its data. It would create an empty cluster in the default
+    directory.
     """
     found = []
     for name in unknown_keys(config):
@@ -75,7 +76,7 @@ def hints(entries: Sequence[FileProperty]) -> list[str]:
 
 
 def value_warning(entry: FileProperty) -> str | None:
-    """Returns a warning if the value of a known key will be read differently from how it looks."""
+    """Returns a warning if the value of a known key may not mean what the user expects, such as a quoted value."""
     key = BROKER_KEYS[entry.key]
     if key.is_sensitive:
         return None
@@ -90,7 +91,7 @@ def value_warning(entry: FileProperty) -> str | None:
 
 
 def similar_key(name: str) -> str | None:
-    """Returns the known key that is most similar to an unknown name, or None."""
+    """Returns the known configuration key that is most similar to `name`, or None if no key is similar."""
     from difflib import get_close_matches  # imported only after a mistake
 
     plain = name.lower().replace("_", ".").removeprefix(_VARIABLE)

@@ -179,7 +179,7 @@ class NodeConfig(BrokerAttributes):
         return found
 
     def reconfigured(self, original: Mapping[str, str]) -> NodeConfig:
-        """Returns a new configuration that is parsed from the given settings, instead of from `self.original`."""
+        """Returns a new configuration, parsed from the settings in `original`. `self.original` is not used."""
         return NodeConfig(original, self.sources, self.insecure_ignore)
 
     def describe_source(self, name: str) -> str:
@@ -295,7 +295,8 @@ class NodeConfig(BrokerAttributes):
 
 @cache
 def _parse_shared_defaults() -> Mapping[str, ConfigValue]:
-    """Returns the parsed defaults of the broker keys, cached because each dynamic change builds several configurations.
+    """Returns the parsed defaults of the broker settings. The result is cached, because each dynamic change builds
+    several configurations.
 
     Lists are left out, because they are mutable.
     """

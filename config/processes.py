@@ -2,7 +2,7 @@
 
 `barnabas serve --processes N` runs N nodes, numbered from 0. Node k gets these settings:
 
-- Its id is `node.id` + 1000 * k. So hosts with the `node.id` 1, 2, 3, ... do not collide.
+- Its id is `node.id` + 1000 * k. So if the hosts have `node.id` 1, 2, 3, ..., no two nodes get the same id.
 - The ports in `listeners`, `advertised.listeners` and `metrics.port` are raised by 10 * k, except for 0 and -1.
 - It uses a subdirectory `node<its id>` of each path in `log.dirs`, `metadata.log.dir` and `cordoned.log.dirs`.
 - Its `broker.rack` defaults to the host name, so that replicas are spread over hosts.

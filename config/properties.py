@@ -49,9 +49,9 @@ class LoadedConfig(NamedTuple):
 
 
 class UsesZooKeeperError(ConfigError):
-    """Raised when the settings are those of a ZooKeeper-based broker.
+    """Raised when the settings were written for a ZooKeeper-based broker.
 
-    The node's roles and its quorum are then unknown until it has asked ZooKeeper.
+    The node's roles and its quorum are then unknown until the node has looked them up in ZooKeeper.
     """
 
     def __init__(
@@ -142,9 +142,7 @@ class _Settings:
         self.sources: dict[str, str] = {}
         self.warnings: list[str] = []
         self.suspect_values: list[str] = []
-        """Warnings about values in the properties file that the user probably meant differently from how they are
-        parsed.
-        """
+        """Warnings about values in the properties file that are probably not parsed as the user intended."""
         self.missing_logins: list[str] = []
         """Error messages about missing credentials for connections between nodes.
 
@@ -176,8 +174,7 @@ class _Settings:
                 self._set(LOG_LEVEL_KEY, *levels)
 
     def add_sasl_users(self, environ: Mapping[str, str], insecure_ignore: frozenset[str]) -> None:
-        """Adds the settings for the SASL users that environment variables define. Call this once the listeners are
-        final.
+        """Turns the environment variables that define SASL users into settings. Call this once the listeners are final.
 
         This is the last step that reads the environment, so it also warns about security variables that no step has
         used.
@@ -218,7 +215,8 @@ class _Settings:
             self._set(METRICS_PORT, settings[METRICS_PORT], BUILT_IN)
 
     def derive_listeners(self) -> None:
-        """Derives `listeners` from the environment's advertised listeners, unless `listeners` is already set."""
+        """Derives `listeners` from `advertised.listeners`, if an environment variable has set the latter. Does nothing
+        if `listeners` is already set, or on a dedicated controller."""
         source = self.sources.get("advertised.listeners", "")
         is_broker = self.texts.get("process.roles", "broker").strip() != "controller"
         if source.startswith(SOURCE) and "listeners" not in self.texts and is_broker:
@@ -231,7 +229,7 @@ class _Settings:
     def add_zookeeper(self, environ: Mapping[str, str], *, has_file: bool) -> bool:
         """Applies the ZooKeeper environment variables if `zookeeper.connect` is set.
 
-        Returns whether that key is set.
+        Returns whether `zookeeper.connect` is set.
         """
         found = {
             key: each for key, each in zookeeper_settings(environ).items() if self.sources.get(key) != "--override"
@@ -258,7 +256,7 @@ class _Settings:
     def check_file(self) -> None:
         """Looks for likely mistakes in the values of server.properties, and adds warnings to `suspect_values`.
 
-        A directory path with non-ASCII characters can be read in several ways. For such a path, this method also
+        A directory path with non-ASCII characters can be decoded in several ways. For such a path, this method also
         chooses the directory to use (`choose_folders`).
 
         Values that the environment or the command line overrides are not examined.
@@ -293,7 +291,7 @@ class _Settings:
 
 
 def _check_effects(config: NodeConfig) -> list[str]:
-    """Returns warnings about settings without effect. Raises ConfigError for settings that must not be ignored."""
+    """Returns warnings about settings that have no effect. Raises ConfigError for settings that must not be ignored."""
     refused = refusals(config)
     fatal = {name: reason for name, reason in refused.items() if name not in config.insecure_ignore}
     if fatal:

@@ -2,8 +2,9 @@
 
 Java reads a properties file as ISO-8859-1. But users save it as UTF-8 or, on Windows, as UTF-16, often with byte order
 marks or Unicode whitespace. This module returns the text that the user intended. It also returns the text as Apache
-Kafka would read it. That text is needed because Kafka may have created a data directory under the misread name
-(directories.py). A file that cannot be a properties file is rejected with the reason.
+Kafka would read it. That second text is needed because Kafka may have misread the name of a data directory, and created
+the directory under the wrong name (directories.py). A file that cannot be a properties file is rejected with the
+reason.
 """
 
 from __future__ import annotations
@@ -44,7 +45,9 @@ def read_properties(file: Path) -> list[FileProperty]:
 
 
 def read_text(file: Path) -> str:
-    """Returns the whole text of a properties file, with comments, in whichever encoding it has. Raises ConfigError."""
+    """Returns the whole text of a properties file, including its comments. The file's encoding is detected
+    automatically. Raises ConfigError.
+    """
     return decode_text(_read(file), "properties file")[0]
 
 

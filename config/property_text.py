@@ -1,4 +1,4 @@
-"""The format of .properties texts, as `java.util.Properties.load` reads it. Pure; property_file.py reads files."""
+"""Parses and edits .properties texts, as `java.util.Properties.load` reads them. property_file.py does the file I/O."""
 
 from __future__ import annotations
 

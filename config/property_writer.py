@@ -1,4 +1,6 @@
-"""Writes settings as a .properties file that `java.util.Properties` and Barnabas read identically in any encoding."""
+"""Writes settings as a .properties file. `java.util.Properties` and Barnabas read the file identically, whichever
+encoding they assume.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +17,7 @@ _LETTERS = {"\t": "t", "\n": "n", "\r": "r", "\f": "f"}
 def settings_to_write(config: NodeConfig) -> str:
     """Returns the text of a .properties file that reproduces this configuration.
 
-    A key that has no effect in Barnabas is included only if the user has set it.
+    A setting that has no effect in Barnabas is included only if the user has set it.
     """
     written: dict[str, str] = {}
     for name, text in config.original.items():
@@ -31,7 +33,9 @@ def as_properties(settings: Mapping[str, str]) -> str:
 
 
 def set_properties(text: str, changes: Mapping[str, str | None]) -> str:
-    """Returns a .properties text with these keys set, or removed if their value is None. All other lines stay."""
+    """Applies `changes` to the text of a .properties file, and returns the new text. A value of None removes a setting.
+    All other lines stay.
+    """
     entries = {key: [] if value is None else as_properties({key: value}).splitlines() for key, value in changes.items()}
     lines = split_lines(text)
     for key, numbers in reversed(list(find_lines(text, changes))):

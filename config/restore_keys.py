@@ -1,7 +1,8 @@
 """The names of the cluster-wide settings that `barnabas restore` writes into the metadata.
 
-After a restore, the original and the restored cluster may both be running. These settings keep each from writing to the
-other's backup or tiered segments. To keep that protection in place, no request may change them.
+After a restore, the original and the restored cluster may both be running. These settings keep each cluster from
+writing to the other cluster's backup or tiered segments. To preserve that protection, no request may change these
+settings.
 """
 
 from __future__ import annotations
@@ -16,8 +17,8 @@ TAKE_OVER: Final = "barnabas.backup.take.over"
 """The key of a setting that lets a cluster take over a backup from another cluster.
 
 For example, a cluster is restored from a backup by mistake, and starts writing to that backup. The original cluster
-then stops writing there. To let the original cluster write again, the operator sets this key on it. The value is the
-restored cluster's generation (restore id).
+then stops writing there. To let the original cluster write again, the operator sets this key in the original cluster.
+The value is the restored cluster's restore id, which is also called its generation.
 
 Unlike RESTORE_KEYS, this key can be changed by a request.
 """

@@ -1,4 +1,4 @@
-"""Turns retention off on a node that has existing records, but does not know how long they should be kept. No I/O.
+"""Turns retention off if a node has existing records and does not know how long to keep them. No I/O.
 
 This is called the *retention hold*. It consists of two lines in server.properties:
 
@@ -6,8 +6,9 @@ This is called the *retention hold*. It consists of two lines in server.properti
   releases and Apache Kafka obey it too.
 - `barnabas.retention.held=true` only records that the operator did not choose this retention.
 
-The hold uses `log.retention.hours` because that key has the lowest precedence of the three retention keys. Any
-retention that the operator sets later, for a topic, for the cluster or in the file, overrides the hold.
+The hold uses `log.retention.hours` because that key has the lowest precedence of the three retention keys. So any
+retention that the operator sets later overrides the hold, whether it is set for a topic, for the cluster or in
+server.properties.
 """
 
 from __future__ import annotations

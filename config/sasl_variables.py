@@ -1,9 +1,9 @@
 """Translates the SASL users in bitnami/kafka's environment variables into settings.
 
 PLAIN users are written into the listeners' JAAS settings. SCRAM users are created when a new cluster is set up. An
-explicit setting or a JAAS file always overrides the variables. A user is created only if a variable gives its password,
-because bitnami/kafka's default password is public. Errors and warnings may contain a variable's name, but never its
-value.
+explicit setting or a JAAS file always overrides the variables. A user is created only if a variable gives that user's
+password, because bitnami/kafka's default password is public. Errors and warnings may contain a variable's name, but
+never the variable's value.
 """
 
 from __future__ import annotations
@@ -58,12 +58,13 @@ class SaslSettings(NamedTuple):
     missing_logins: list[str]
     """Error messages about missing credentials for connections between nodes.
 
-    They are reported only if the cluster has more than one node.
+    These errors are reported only if the cluster has more than one node.
     """
 
 
 def sasl_settings(environ: Mapping[str, str], given: Mapping[str, str]) -> SaslSettings:
-    """Translates bitnami/kafka's variables for SASL users into settings to add to `given`. Raises ConfigError."""
+    """Returns the settings to add to `given` for the SASL users in bitnami/kafka's environment variables. Raises
+    ConfigError."""
     translation = _Translation({name: value for name, value in environ.items() if value.strip()}, given)
     if any(name.startswith(BITNAMI_PREFIX) or name in (CLIENT_USERS, *_PASSWORD_VARIABLES) for name in environ):
         translation.run()
@@ -107,9 +108,9 @@ class _Translation:
     def _inter_broker_listener(self, opened: list[str]) -> str:
         """Returns the name of the inter-broker listener.
 
-        A node that comes from a ZooKeeper cluster may have no setting for this name. Such a node chooses the listener
-        later in its startup, so this method predicts the choice. Among the listeners in `opened`, it prefers PLAINTEXT,
-        then INTERNAL, and otherwise takes the first.
+        A node that is configured for ZooKeeper may have no setting that names this listener. Such a node chooses the
+        listener later in its startup, so this method predicts the choice. Among the listeners in `opened`, it prefers
+        PLAINTEXT, then INTERNAL, and otherwise takes the first.
         """
         named = self._texts.get("inter.broker.listener.name") or self._texts.get("security.inter.broker.protocol")
         return (named or next((name for name in ("PLAINTEXT", "INTERNAL", *opened) if name in opened), "")).upper()
@@ -183,7 +184,8 @@ class _Translation:
     def _login(self, node: _NodeLogin, listener_name: str) -> tuple[str, str] | None:
         """Returns the user name and password with which nodes log in to each other at a listener.
 
-        If the environment variables for them are not set, this adds a message to `missing_logins` and returns None.
+        If the environment variables for these credentials are not set, this adds a message to `missing_logins` and
+        returns None.
         """
         login = self._credentials(node)
         if login is None:

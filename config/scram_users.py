@@ -1,7 +1,7 @@
 """The setting that lists the SCRAM users with which a new cluster begins.
 
-The option `format --add-scram` creates such users too. But a node that formats its directories automatically never runs
-that command, and so needs a setting.
+The command `format --add-scram` creates such users too. But a node that formats its directories automatically never
+runs that command, and so needs a setting.
 """
 
 from __future__ import annotations
@@ -21,7 +21,10 @@ def format_scram_users(passwords: Mapping[str, str]) -> str:
 
 
 def initial_scram_users(config: NodeConfig) -> dict[str, str]:
-    """Returns the password of each user. Raises ConfigError, whose message never quotes the setting's value."""
+    """Returns the passwords in `barnabas.initial.scram.users`, by user name.
+
+    Raises ConfigError if that setting is invalid. The error message never contains the setting's value.
+    """
     try:
         users = json.loads(config.barnabas_initial_scram_users or "{}")
     except ValueError:

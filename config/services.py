@@ -1,7 +1,7 @@
 """The HTTP services that run in a node's gateway process, and the names of their settings.
 
-The schema registry and the REST proxy accept Confluent's properties and variables, so existing files and containers
-work.
+The schema registry and the REST proxy accept Confluent's properties and environment variables, so existing
+configuration files and container setups work.
 """
 
 from __future__ import annotations
@@ -20,14 +20,16 @@ class ServiceSpec(NamedTuple):
     name: str
     """The name of the command that runs the service.
 
-    It is also part of the service's keys in a node's server.properties.
+    The name is also part of the service's config keys in a node's server.properties, such as `gateway.registry.port`.
     """
     title: str
     port: int
     variables: str
     """The prefix of the service's environment variables."""
     java_variable: str
-    """The variable with Java options that Confluent's scripts use for this service. It may name a JAAS file."""
+    """The environment variable from which Confluent's scripts read this service's Java options. The options may name a
+    JAAS file.
+    """
     client: str
     """The prefix of the properties for the service's Kafka client."""
 
@@ -36,7 +38,7 @@ class ServiceSpec(NamedTuple):
         return f"{self.client}bootstrap.servers"
 
     def client_properties(self, properties: Mapping[str, str]) -> dict[str, str]:
-        """Returns the properties of the service's Kafka client, without their prefix."""
+        """Returns the properties for the service's Kafka client, without the key prefix `self.client`."""
         return {key.removeprefix(self.client): text for key, text in properties.items() if key.startswith(self.client)}
 
     def protocol(self, properties: Mapping[str, str]) -> str:
@@ -56,7 +58,7 @@ DRY_RUN_HEADER: Final = "barnabas-dry-run"
 HEALTH_PATH: Final = "/barnabas/health"
 """The URL path of the schema registry's health check.
 
-A health check writes nothing, and does not count as activity that keeps an idle gateway process running.
+A health check writes nothing, and does not keep an otherwise idle gateway process running.
 """
 GATEWAY_STARTED: Final = "started"
 GATEWAY_STOPS: Final = "stops"

@@ -3,8 +3,8 @@
 They describe a single-node cluster on loopback, in which the node is both broker and controller. The user's settings
 override these defaults. If the user sets the listeners, a controller listener is still added.
 
-The user's settings may give the node only one role, or name voters or bootstrap servers. Such a node is part of a
-larger cluster. The defaults then do not apply, because they give the internal topics only one replica.
+The user's settings may give the node only one role, or may list the quorum's voters or bootstrap servers. Such a node
+is part of a larger cluster. The defaults then do not apply, because they give the internal topics only one replica.
 
 Only a single node formats its directories automatically; see `is_single_node`. Counterpart: `config/server.properties`
 of Apache Kafka with `kafka-storage format --standalone`.
@@ -48,9 +48,9 @@ _ONE_NODE = {
 def settings_at(port: int, *, has_others: bool = False) -> dict[str, str]:
     """Returns the listener and metrics settings that `--port` implies. Port 0 picks free ports.
 
-    The option lets a node run beside one that uses the default ports. If the cluster has other nodes (`has_others`),
-    the controller listens on `port + 1`, so that the other nodes can find it. Otherwise the controller takes any free
-    port.
+    The option lets a node run beside another node that uses the default ports. If the cluster has other nodes
+    (`has_others`), the controller listens on `port + 1`, so that the other nodes can find it. Otherwise the controller
+    takes any free port.
     """
     listeners = [f"PLAINTEXT://127.0.0.1:{port}"]
     if has_others:
@@ -62,9 +62,10 @@ def settings_at(port: int, *, has_others: bool = False) -> dict[str, str]:
 def single_node_settings(given: Mapping[str, str]) -> dict[str, str]:
     """Returns the default settings for a node without a server.properties.
 
-    `given` has the settings from the environment and the command line. They may show that the node is part of a larger
-    cluster, for example by naming voters. In that case, the only default is `log.dirs`. That default is left out if
-    `given` has `log.dir`.
+    `given` has the settings from the environment and the command line. These settings may show that the node is part of
+    a larger cluster, for example by naming voters. In that case, only `log.dirs` gets a default.
+
+    `log.dirs` never gets a default if `given` has `log.dir`.
     """
     settings = {"log.dirs": DATA_DIRECTORY} if "log.dir" not in given else {}
     if _QUORUM_KEYS & given.keys() or not set(_list_of(given, "process.roles", "broker,controller")) >= _BOTH_ROLES:
@@ -92,8 +93,8 @@ def single_node_settings(given: Mapping[str, str]) -> dict[str, str]:
 def listener_settings(given: Mapping[str, str], written: list[str], controller_names: list[str]) -> dict[str, str]:
     """Returns the defaults that make custom listeners work on a node that has no server.properties.
 
-    These defaults give the controller listener a security protocol, and choose the inter-broker listener. Otherwise
-    there would be errors about keys that the user never set.
+    These defaults give the controller listener a security protocol, and choose the inter-broker listener. Without these
+    defaults, the node would report errors about settings that the user never set.
     """
     protocol_map = BROKER_KEYS["listener.security.protocol.map"]
     inter_broker = ("inter.broker.listener.name", "security.inter.broker.protocol")

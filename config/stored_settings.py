@@ -6,9 +6,9 @@ A setting was validated when it was stored, but this node may still be unable to
 - The controller that validated it does not know this node's server.properties.
 - That file may have changed since.
 
-The node ignores the unusable setting, and applies all others. Some settings control which records are deleted. For
-these, the node does not fall back to the default, which might delete more than the user intended. It uses the value
-that deletes nothing.
+The node ignores the unusable setting, and applies all others. Some settings control which records are deleted. If such
+a setting is unusable, the node does not fall back to the default, which might delete more than the user intended. It
+uses the value that deletes nothing.
 
 Counterpart: DynamicBrokerConfig, which discards a whole update if one key contradicts the others.
 """
@@ -35,7 +35,7 @@ KEEPING_VALUES: Final[Mapping[str, ConfigValue]] = {
     "retention.bytes": -1,
     "retention.ms": -1,
 }
-"""Maps each topic key that controls the deletion of records to the value that deletes nothing."""
+"""Maps each topic setting that controls the deletion of records to the value that deletes nothing."""
 
 
 class StoredKey(NamedTuple):
@@ -104,7 +104,7 @@ def _culprits(static: NodeConfig, settings: Mapping[StoredKey, str], problems: l
 
     The function tries these options:
 
-    - Ignore any one stored setting.
+    - Ignore a single stored setting. Each setting is tried in turn.
     - If a key has both a cluster default and a value for this broker, ignore both.
 
     Among the options that resolve the contradiction, it picks the one that causes the fewest new contradictions. The

@@ -26,7 +26,7 @@ _BYTE_ORDER_MARKS = {
 
 
 def decode_text(data: bytes, what: str) -> tuple[str, bool]:
-    """Returns the text of a file, and whether it is UTF-8.
+    """Returns the text of a file, and whether the file's encoding is UTF-8.
 
     `what` names the expected kind of file, for error messages. Raises ConfigError.
     """

@@ -1,9 +1,9 @@
 """The settings that select the object store for tiered storage: `barnabas.tiered.url`, and the keys of Aiven's tiered
 storage plug-in for Kafka.
 
-The plug-in's keys begin with the prefix in `remote.log.storage.manager.impl.prefix`, normally `rsm.config.`. They mean
-the same as in Apache Kafka. If `barnabas.tiered.url` is set, it replaces the plug-in's keys that name the object store,
-and the plug-in's other keys still apply.
+The plug-in's keys begin with the prefix in `remote.log.storage.manager.impl.prefix`, normally `rsm.config.`. They have
+the same meaning as when the plug-in runs in Apache Kafka. If `barnabas.tiered.url` is set, it replaces the plug-in's
+keys that name the object store, and the plug-in's other keys still apply.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ BACKENDS: Final = {
     "io.aiven.kafka.tieredstorage.storage.azure.AzureBlobStorage": ("az", "storage.azure.container.name"),
     "io.aiven.kafka.tieredstorage.storage.filesystem.FileSystemStorage": ("file", "storage.root"),
 }
-"""Maps each storage class of Aiven's plug-in to its URL scheme and the key that names its bucket."""
+"""Maps each storage class of Aiven's plug-in to a pair: its URL scheme, and the name of its bucket setting."""
 _TOPIC_BASED_METADATA: Final = "org.apache.kafka.server.log.remote.metadata.storage.TopicBasedRemoteLogMetadataManager"
 _KEY_PAIR_FILE: Final = r"encryption\.key\.pairs\..+\.(public|private)\.key\.file"
 
@@ -151,12 +151,12 @@ TUNING_KEYS: Final = (
     "storage.s3.legacy.md5.plugin.enabled",
     "storage.s3.multipart.upload.part.size",
 )
-"""The keys that only tune the Java code of Aiven's plug-in, and have no effect here."""
+"""The settings that only tune the Java code of Aiven's plug-in, and have no effect here."""
 
 
 @cache
 def plugin_keys() -> dict[str, ConfigKey]:
-    """Returns the definition of each setting of Aiven's tiered storage plug-in, by name without the plug-in's prefix.
+    """Returns the setting definitions for Aiven's tiered storage plug-in, by name. The names omit the prefix.
 
     The definitions are parsed on first use. So a node without such settings never parses them.
     """
@@ -175,7 +175,7 @@ def find_plugin_key(name: str, prefix: str = DEFAULT_PREFIX) -> ConfigKey | None
 
 
 class PluginSettings:
-    """The typed values of the settings of Aiven's tiered storage plug-in, by name without the `rsm.config.` prefix."""
+    """Gives typed access to the settings of Aiven's tiered storage plug-in. Names omit the `rsm.config.` prefix."""
 
     def __init__(self, config: NodeConfig) -> None:
         self.prefix = config.remote_log_storage_manager_impl_prefix

@@ -75,8 +75,8 @@ def _metadata_value(config: NodeConfig, name: str) -> int:
 def plan_metadata_topic(config: NodeConfig, registered_brokers: int) -> MetadataTopicPlan:
     """Returns the partition count, replication factor and settings with which to create `__remote_log_metadata`.
 
-    If the cluster has too few brokers for the default replication factor, the replication factor of
-    `__consumer_offsets` is used. A configured replication factor is never lowered.
+    The cluster may have too few brokers for this topic's default replication factor. The factor of `__consumer_offsets`
+    is then used, if it is lower. An explicitly configured replication factor is never lowered.
     """
     factor = _metadata_value(config, _TOPIC_KEY + "replication.factor")
     min_isr = _metadata_value(config, _TOPIC_KEY + "min.isr")
@@ -107,8 +107,8 @@ def local_retention(values: Mapping[str, ConfigValue], unit: str) -> int:
 def is_tiered_and_compacted(values: Mapping[str, ConfigValue]) -> bool:
     """Whether a topic is both tiered and compacted.
 
-    Setting both on a topic is rejected. But a tiered topic can inherit log.cleanup.policy from the broker, and that
-    default can later change to `compact`.
+    The broker rejects a request to enable both on a topic. But a tiered topic can inherit log.cleanup.policy from the
+    broker, and that default can later change to `compact`.
     """
     return bool(values[ENABLE]) and "compact" in as_list(values["cleanup.policy"])
 
@@ -116,9 +116,9 @@ def is_tiered_and_compacted(values: Mapping[str, ConfigValue]) -> bool:
 def copy_lag(values: Mapping[str, ConfigValue], unit: str) -> int:
     """Returns a topic's effective remote.copy.lag.ms or remote.copy.lag.bytes. `unit` is `ms` or `bytes`.
 
-    The lag is capped at the topic's local retention, and a negative setting means "as much as the local retention". The
-    result is negative only if the setting is negative and the local retention is unlimited. The lag is then unlimited
-    too.
+    This lag delays the copying of a segment to remote storage. It is capped at the topic's local retention, and a
+    negative setting means "as much as the local retention". The result is negative only if the setting is negative and
+    the local retention is unlimited. The lag is then unlimited too.
     """
     lag, limit = as_int(values[f"remote.copy.lag.{unit}"]), local_retention(values, unit)
     # A segment expires only after its copy, so a longer lag would extend the retention.

@@ -1,16 +1,16 @@
 """Reads a node's settings from environment variables.
 
 The variables of Kafka's Docker images work here too, so that a Compose file needs no change. For example, both
-`KAFKA_LOG_DIRS` (apache/kafka, confluentinc/cp-kafka) and `KAFKA_CFG_LOG_DIRS` (bitnami/kafka) set `log.dirs`. The host
-name and port variables of older images become listeners.
+`KAFKA_LOG_DIRS` (apache/kafka, confluentinc/cp-kafka) and `KAFKA_CFG_LOG_DIRS` (bitnami/kafka) set `log.dirs`. Older
+images have variables for a host name and a port, which are converted to listener settings.
 
 Many variables that start with KAFKA_ are not node settings. Examples are an application's client settings, JVM options,
 and the variables that Kubernetes sets for a service named kafka. These are ignored. A warning is logged for a likely
 typo, and for a variable about security.
 
 sasl_variables.py and log_variables.py read the variables for SASL users and log levels. The scripts in ops/docker/
-handle three more kinds: variables that run a command, variables that name a file of a particular image, and variables
-without the KAFKA_ prefix.
+handle three more kinds: variables that run a command, variables that name an image-specific file, and variables without
+the KAFKA_ prefix.
 """
 
 from __future__ import annotations
@@ -152,8 +152,8 @@ def read_environment(environ: Mapping[str, str]) -> EnvironmentSettings:
 def ignored_security_warnings(environ: Mapping[str, str], applied: Collection[str]) -> list[str]:
     """Returns warnings about security-related environment variables that have no effect.
 
-    `applied` names the variables that other code has used, which need no warning. A variable that maps to an unknown
-    key is skipped too, because it gets a separate warning.
+    `applied` names the variables that other code has used. These get no warning. A variable that maps to an unknown key
+    is skipped too, because it gets a separate warning.
     """
     skipped = {
         name
@@ -175,7 +175,8 @@ def ignored_security_warnings(environ: Mapping[str, str], applied: Collection[st
 
 
 def zookeeper_settings(environ: Mapping[str, str]) -> dict[str, Setting]:
-    """Returns the settings from the environment variables that apply only to a broker with ZooKeeper."""
+    """Returns the settings from the ZooKeeper environment variables, which apply only to a broker that uses
+    ZooKeeper."""
     return {
         key_of_variable(name): Setting(environ[name], f"{SOURCE} {name}")
         for name in sorted(environ, key=lambda name: (not name.startswith(BITNAMI_PREFIX), name))
@@ -186,8 +187,8 @@ def zookeeper_settings(environ: Mapping[str, str]) -> dict[str, Setting]:
 def applied_zookeeper_variables(settings: Mapping[str, Setting]) -> set[str]:
     """Returns the names of the ZooKeeper environment variables that have an effect.
 
-    `settings` is the result of `zookeeper_settings`, and has an entry for each ZooKeeper variable. Some of these have
-    no effect, such as bitnami/kafka's TLS variables, and are left out here.
+    `settings` is the result of `zookeeper_settings`, and has an entry for each ZooKeeper variable. Some variables, such
+    as bitnami/kafka's TLS variables, have no effect and are left out of the result.
     """
     protocol = settings["zookeeper.protocol"].value.upper() if "zookeeper.protocol" in settings else ""
     unused = ["zookeeper.tls."]
@@ -209,8 +210,8 @@ def cluster_id(environ: Mapping[str, str]) -> str | None:
 def cluster_id_for_new_directories(environ: Mapping[str, str]) -> str | None:
     """Returns the cluster id in KAFKA_KRAFT_CLUSTER_ID or KAFKA_CLUSTER_ID, or None.
 
-    This id is used only to format new directories, and only if CLUSTER_ID is not set. It is no error if existing
-    directories have another id, because KAFKA_CLUSTER_ID may have been set for some other application.
+    This id is used only to format new directories, and only if CLUSTER_ID is not set. Existing directories may have a
+    different id, because KAFKA_CLUSTER_ID may have been set for some other application.
     """
     written, doubtful = (environ.get(name, "").strip() for name in ("KAFKA_KRAFT_CLUSTER_ID", "KAFKA_CLUSTER_ID"))
     return written or (doubtful if _CLUSTER_ID.fullmatch(doubtful) else None)
@@ -244,7 +245,7 @@ def key_of_variable(variable: str) -> str:
 
 
 def properties_in(environ: Mapping[str, str], prefix: str) -> dict[str, str]:
-    """Returns the schema registry or REST proxy properties that the environment variables with `prefix` set."""
+    """Converts the environment variables that start with `prefix` to schema registry or REST proxy properties."""
     named = {name.removeprefix(prefix): value for name, value in environ.items() if name.startswith(prefix)}
     return {
         _key_of(name): value
@@ -254,7 +255,8 @@ def properties_in(environ: Mapping[str, str], prefix: str) -> dict[str, str]:
 
 
 def _key_of_sasl_listener(variable: str) -> str | None:
-    """Returns the key for a bitnami/kafka variable that configures a listener named SASL_SSL or SASL_PLAINTEXT.
+    """Returns the configuration key for a bitnami/kafka variable that configures a listener named SASL_SSL or
+    SASL_PLAINTEXT.
 
     Normally each underscore in a variable becomes a dot, which would give `listener.name.sasl.ssl.`. This function
     keeps the underscore in the listener's name: `listener.name.sasl_ssl.`. Returns None if the variable is not from
@@ -297,8 +299,8 @@ def _without_gaps(value: str) -> str:
 def _old_addresses(environ: Mapping[str, str], settings: Mapping[str, Setting]) -> dict[str, Setting]:
     """Returns listener settings built from old variables such as KAFKA_ADVERTISED_HOST_NAME and KAFKA_PORT.
 
-    Apache Kafka had the matching keys until 3.0. KAFKA_PORT alone is ignored, because it is often set for a client
-    application instead.
+    Apache Kafka had settings such as `advertised.host.name` until 3.0. KAFKA_PORT alone is ignored, because it is often
+    set for a client application instead.
     """
 
     def written(name: str) -> str:

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 MIGRATED_CLUSTER = "barnabas.migrated.cluster"
 MIGRATED_METADATA = "barnabas.migrated.metadata"
 COMPATIBLE_RELEASE = "barnabas.compatible.release"
-"""The key that holds the Apache Kafka release to which a migrated cluster can still be rolled back.
+"""The setting that names the Apache Kafka release to which a migrated cluster can still be rolled back.
 
 See `barnabas migrate zookeeper`.
 """
@@ -27,12 +27,12 @@ _OLDEST = frozenset({"brokerid", "enable.zookeeper", "hostname", "topic.partitio
 
 
 def zookeeper_keys(names: Iterable[str]) -> list[str]:
-    """Returns the keys in `names` that only a ZooKeeper-based broker knows."""
+    """Returns the settings in `names` that apply only to a ZooKeeper-based broker."""
     return sorted(name for name in names if name.startswith(_PREFIXES) or name in _OLDEST)
 
 
 def why_no_zookeeper(names: Iterable[str]) -> str:
-    """Returns the error message for a configuration that has the ZooKeeper keys `names`, but sets neither process.roles
+    """Returns the error message for a configuration that has ZooKeeper settings (`names`), but neither process.roles
     nor zookeeper.connect.
     """
     return (

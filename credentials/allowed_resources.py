@@ -1,10 +1,10 @@
 """The allow-lists of URLs and files that OAUTHBEARER may read.
 
-    org.apache.kafka.sasl.oauthbearer.allowed.urls     URLs of keys and tokens, including file:///
+    org.apache.kafka.sasl.oauthbearer.allowed.urls     URLs that supply signing keys or tokens, including file:///
     org.apache.kafka.sasl.oauthbearer.allowed.files    files that are named by path
 
-Without these lists, a property could make the node read any file or call any host. Redirects are not followed, and
-responses are never logged. Counterpart: ConfigurationUtils (CVE-2025-27817).
+Without these lists, a configuration property could make the node read any file or call any host. Redirects are not
+followed, and responses are never logged. Counterpart: ConfigurationUtils (CVE-2025-27817).
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""The source of a client's bearer token: an issuer's URL, a file, or an unsecured token for tests.
+"""Gets a client's bearer token from an issuer's URL or from a file, or builds an unsecured token for tests.
 
-    sasl.oauthbearer.token.endpoint.url    https://...: request it with the client id and secret
-                                           file:///...: read it from the file
-    without it                             build it from the login module's unsecuredLogin... options
+    sasl.oauthbearer.token.endpoint.url    https://...: request the token with a client secret or an assertion
+                                           file:///...: read the token from the file
+    if that key is not set                 build the token from the login module's unsecuredLogin... options
 
 A token is refreshed after a fraction of its lifetime (`sasl.login.refresh.window.factor`). If the refresh fails, the
 old token is used until it expires. A refresh may block, so a node refreshes tokens on a worker thread.

@@ -30,7 +30,7 @@ class Certificate(NamedTuple):
     end: tuple[int, bytes]
     """The certificate's notAfter time, as its ASN.1 tag and content."""
     alternative_names: frozenset[tuple[int, bytes]]
-    """The subject alternative names, such as host names, each with its tag."""
+    """The subject alternative names, such as host names, as pairs of ASN.1 tag and content."""
     is_authority: bool
     """Whether this is a CA certificate."""
     key_algorithm: bytes = b""

@@ -21,7 +21,8 @@ _NEWEST: Final = (3, 15)
 This module assumes that the C struct of an SSLContext begins with the pointer to OpenSSL's context.
 """
 NAMES_BYTES_MAX: Final = 30_000
-"""The largest total size of CA names that a listener sends. Java clients reject handshake messages above 32 KB."""
+"""A listener sends CA names only if their total size is within this limit. Java clients reject handshake messages above
+32 KB."""
 _SEQUENCE: Final = 0x30
 
 

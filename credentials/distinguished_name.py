@@ -24,7 +24,7 @@ _NAMES: Final = {
     "0.9.2342.19200300.100.1.25": "DC",
 }
 _STRINGS: Final = frozenset({0x0C, 0x13, 0x14, 0x16, 0x1B, 0x1C, 0x1E})
-"""The ASN.1 tags of all string types. Java reads each of them as UTF-8."""
+"""The ASN.1 tags of all string types. Java reads strings of all these types as UTF-8."""
 _ESCAPED: Final = ',=+<>#;"\\'
 _BLANKS: Final = " \r"
 
@@ -36,7 +36,7 @@ def name_of(subject: bytes) -> str:
 
 
 def common_name(subject: bytes) -> str:
-    """Returns the last CN of a distinguished name in DER form; empty if it has none."""
+    """Returns the last common name (CN) in a DER-encoded distinguished name; empty if there is no CN."""
     attributes = [children(attribute) for _, parts in children(subject) for _, attribute in children(parts)]
     names = [value.decode("utf-8", "replace") for (_, kind), (_, value) in attributes if _oid(kind) == _COMMON_NAME]
     return names[-1] if names else ""

@@ -1,7 +1,7 @@
 """The client side of the SASL mechanisms: pure state machines, one per connection.
 
-`respond` takes the server's message (b"" at first) and returns the next one to send. A result of None means that the
-exchange is complete. If the mechanism also authenticates the server, None also means that the server's identity has
+`respond` takes the server's message (b"" at first) and returns the client's next message. A result of None means that
+the exchange is complete. If the mechanism also authenticates the server, None also means that the server's identity has
 been verified. Counterparts: SaslClientAuthenticator, ScramSaslClient, OAuthBearerSaslClient,
 com.sun.security.sasl.PlainClient.
 """
@@ -31,7 +31,7 @@ class PlainClient:
 
 
 class ScramLogin:
-    """A SCRAM user's name and password. It caches the last salted password, because deriving it takes milliseconds."""
+    """A SCRAM user's name and password. Caches the latest salted password, which takes milliseconds to derive."""
 
     def __init__(self, mechanism: ScramMechanism, name: str, password: str, *, is_token: bool = False) -> None:
         """Stores a SCRAM user's credentials.

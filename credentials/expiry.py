@@ -1,4 +1,6 @@
-"""Finds out when the certificates in a key store and a trust store expire, and which CAs have signed them."""
+"""Finds out when the certificates in a key store and a trust store expire, and which trusted CAs have issued a
+certificate chain.
+"""
 
 from __future__ import annotations
 
@@ -17,8 +19,8 @@ class Expiry(NamedTuple):
     lifetime_ms: int | None = None
     """The length of the certificate's validity period, or None for a CA certificate.
 
-    The lifetime decides how early a warning about the expiry begins. A short-lived certificate may be renewed
-    automatically, and should cause no warning as long as renewal works. So a short lifetime means a later warning.
+    The lifetime determines when the warnings about the expiry begin. A short-lived certificate may be renewed
+    automatically, and should cause no warning as long as renewal works. So its warnings begin closer to the expiry.
     """
 
 
@@ -28,8 +30,8 @@ def find_expiries(stores: Stores) -> tuple[Expiry, ...]:
     A trust store often holds expired CAs that nobody uses, or both the old and the renewed certificate of a CA. Such
     certificates must not cause a warning. So only these CA certificates count as required:
 
-    - The CA certificates in the chain of the key store's certificate, up to and including the first trusted CA. If the
-      trust store has several certificates for that CA, only the certificate that expires last counts.
+    - The CA certificates in the key store's certificate chain, up to and including the first trusted CA. If the trust
+      store has several certificates for that CA, only the certificate that expires last counts.
     - The certificate that expires last in the whole trust store. After its expiry, the store trusts nobody.
     """
     return _find_expiries(tuple(stores.key.certificates if stores.key else ()), tuple(stores.trusted or ()))
@@ -56,7 +58,7 @@ def _find_expiries(chain: tuple[str, ...], trusted: tuple[str, ...]) -> tuple[Ex
 
 @lru_cache(maxsize=16)
 def find_issuers(chain: tuple[str, ...], trusted: tuple[str, ...]) -> tuple[str, ...]:
-    """Returns the trusted certificates whose subject appears in the chain as a subject or an issuer.
+    """Returns the trusted certificates whose subject is also the subject or issuer of a certificate in `chain`.
 
     Signatures are not verified.
     """

@@ -1,4 +1,4 @@
-"""The client side of GSSAPI: gets a Kerberos ticket for a host's service.
+"""The client side of GSSAPI: gets a Kerberos ticket for the Kafka service on a given host.
 
 The ticket comes from a keytab, or from the cache that `kinit` fills. Getting a ticket may block, so a node starts
 GSSAPI logins on a worker thread. Counterparts: KerberosLogin, SaslClientAuthenticator (RFC 4752).
@@ -20,7 +20,7 @@ SERVICE: Final = "sasl.kerberos.service.name"
 
 
 def gssapi_clients(sasl: SaslProperties) -> Callable[[str], GssapiClient]:
-    """Returns a function that creates the client side of a GSSAPI login for a host name. Raises CredentialsError."""
+    """Returns a function that takes a host name and creates a GSSAPI client for that host. Raises CredentialsError."""
     gssapi = library()
     module = sasl.find_module(GSSAPI)
     options = {} if module is None else module.options

@@ -32,9 +32,9 @@ class ClientContext(ssl.SSLContext):
     alternatives: Sequence[ClientContext] = ()
     """The TLS contexts to use in place of this one, if the key store has several private keys.
 
-    This context uses `key`, and each alternative uses one of the other keys. During the handshake, the server names the
-    CAs that it accepts. If an alternative's certificate fits those CAs better, the connection switches to that
-    alternative.
+    This context uses the private key in its `key` attribute, and each alternative uses one of the other keys. During
+    the handshake, the server names the CAs that it accepts. If an alternative's certificate fits those CAs better, the
+    connection switches to that alternative.
     """
 
     def wrap_bio(self, incoming: ssl.MemoryBIO, outgoing: ssl.MemoryBIO, *more: Any, **options: Any) -> ssl.SSLObject:

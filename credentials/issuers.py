@@ -1,4 +1,4 @@
-"""Decides which certificates to trust in HTTPS requests to an OAuth token issuer.
+"""Decides which certificates to trust when connecting to an OAuth token issuer over HTTPS.
 
 If the login module has `ssl.*` options, they determine the trusted certificates, as in Apache Kafka. Otherwise both the
 system's CAs and the CAs in `ssl.truststore.*` are trusted. The trust store is included because a company often uses one

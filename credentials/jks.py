@@ -1,4 +1,4 @@
-"""Reads JKS key stores, the default of `keytool` before Java 9.
+"""Reads JKS key stores, which were the default format of `keytool` before Java 9.
 
 Keys are encrypted with a SHA-1 key stream, and a final digest verifies the password. Java calls the format weak but
 still reads it. Counterparts: sun.security.provider.JavaKeyStore, KeyProtector.

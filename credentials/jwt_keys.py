@@ -8,8 +8,8 @@ from typing import Any
 def wrap_key(key: Any, algorithm: str) -> Any:
     """Converts a key from the `cryptography` library to the form that `jwt.encode` and `jwt.decode` accept.
 
-    PyJWT 3 accepts only a `jwt.Key`, a class that versions before 2.16 lack. We allow those older versions too, because
-    Barnabas is often installed beside an application's own libraries.
+    PyJWT 3 accepts only a `jwt.Key`, but PyJWT before 2.16 lacks that class. Those older versions are supported too,
+    because Barnabas is often installed beside an application's own libraries.
 
     Raises `jwt.InvalidKeyError` if PyJWT finds that the key does not fit the algorithm.
     """

@@ -1,7 +1,7 @@
 """Chooses among a client's TLS keys according to the server's CertificateRequest.
 
-The choice follows Java, which goes through the key algorithms in the server's order. For each algorithm, Java looks for
-the first key whose certificate was issued by a CA that the server has named. Counterpart:
+The key is chosen as in Java. Java tries the key algorithms in the order in which the server lists them. For each
+algorithm, Java looks for the first key whose certificate was issued by a CA that the server has named. Counterpart:
 SunX509KeyManagerImpl.chooseClientAlias; RFC 8446, 4.3.2, and RFC 5246, 7.4.4.
 """
 

@@ -1,6 +1,6 @@
 """The request sequence of a SASL login, without I/O. Both inter-node connections and the blocking client use it.
 
-Counterpart: SaslClientAuthenticator, from its handshake on.
+Counterpart: SaslClientAuthenticator, starting with the SaslHandshake request.
 """
 
 from __future__ import annotations

@@ -30,7 +30,7 @@ class SaslClient(Protocol):
     def respond(self, challenge: bytes) -> bytes | None:
         """Returns the response to a challenge. The first challenge is empty.
 
-        None means that the exchange is complete. Raises AuthenticationError if the server fails to authenticate itself.
+        Returns None if the exchange is complete. Raises AuthenticationError if the server fails to authenticate itself.
         """
         ...
 
@@ -107,7 +107,7 @@ class Outgoing:
         self._context = context
 
     def with_login(self, login: Login | None) -> Outgoing:
-        """Returns a copy with the same security protocol and TLS context, but with another SASL login or none."""
+        """Returns a copy with the same security protocol and TLS context, but with `login` as its SASL login."""
         other = Outgoing()
         other.protocol, other._context, other._login = self.protocol, self._context, login
         return other

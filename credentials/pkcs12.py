@@ -1,4 +1,4 @@
-"""Reads PKCS 12 stores, the default of `keytool` since Java 9, even for files named .jks.
+"""Reads PKCS 12 stores. Since Java 9, `keytool` writes this format by default, even to files named .jks.
 
 The `cryptography` package returns only one key per store. Any further keys are parsed here: each is stored as PKCS 8 in
 a container called a *bag*, together with its alias. Counterpart: sun.security.pkcs12.PKCS12KeyStore.

@@ -38,7 +38,7 @@ def login_of_client(properties: Mapping[str, str], read: ReadFile) -> SaslLogin:
 class Login(Protocol):
     @property
     def is_ready(self) -> bool:
-        """Whether `client` can create a SASL exchange without blocking on a token issuer or a Kerberos KDC."""
+        """Whether `self.client` can create a SASL exchange without blocking on a token issuer or a Kerberos KDC."""
         ...
 
     @property

@@ -90,7 +90,8 @@ def system_store(store: str, properties: Properties, read: ReadFile) -> dict[str
 
 
 def key_entry(properties: Properties, read: ReadFile, now_ms: Now | None = None) -> KeyEntry | None:
-    """Returns the key that `ssl.keystore.*` describes; None if no key store is configured. Raises CredentialsError."""
+    """Returns the private key and certificate chain from `ssl.keystore.*`, or None if no key store is configured.
+    Raises CredentialsError."""
     return next(iter(_key_entries(properties, read, now_ms)), None)
 
 

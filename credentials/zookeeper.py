@@ -1,6 +1,6 @@
 """TLS for ZooKeeper connections, configured by Kafka's `zookeeper.ssl.*` properties.
 
-The ZooKeeper client, kazoo, cannot read Java key stores, so this module wraps its sockets in TLS itself.
+The ZooKeeper client, kazoo, cannot read Java key stores, so this module wraps kazoo's sockets in TLS.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Checks a stopped node's metadata log: its records, snapshots, quorum state and bootstrap checkpoint.
 
-The segments are checked like those of any other log (fsck/checks). A clean shutdown makes no difference for this log,
-because every start replays it from the newest snapshot. To start, a node needs its quorum state, the newest snapshot,
-and every record after that snapshot.
+The segments are checked like those of any other log (fsck/checks). It does not matter whether the node shut down
+cleanly, because every start replays the log from the newest snapshot. To start, a node needs its quorum state, the
+newest snapshot, and every record after that snapshot.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ class _MetadataCheck:
         self._voters: dict[int, Uuid] = {}
         self._broker_epochs: dict[int, int] = {}
         self._known_up_to = 0
-        """The end offset of the newest snapshot, which covers all earlier records."""
+        """The end offset of the newest snapshot. The snapshot covers all records below this offset."""
         self._epoch = 0
         """The leader epoch of the last batch that was read from the metadata log."""
 

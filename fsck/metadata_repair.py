@@ -1,10 +1,10 @@
-"""Repairs a metadata log if the node may do so on its own. Also supplies the cluster metadata for repairing other logs.
+"""Repairs a node's metadata log where possible. Also supplies the cluster metadata for repairing other logs.
 
 The first of these cases that applies decides the repair:
 
 - The node is only an observer. The whole log is removed, and the node fetches it from the controllers.
 - A valid snapshot covers the damage. The damaged files are removed.
-- The node is the only controller. The readable records are written to a new snapshot, and the log restarts after that
+- The node is the only controller. The readable records are written to a new snapshot, and a new log begins after that
   snapshot.
 - There are other controllers. The log is not repaired, because a quorum must not forget committed records.
 
@@ -118,8 +118,8 @@ def _is_only_voter(metadata: SalvagedMetadata, node_id: int) -> bool:
 class MetadataStep:
     """A repair step that changes the files of the metadata log.
 
-    The step backs up the files, and then calls the function `repair`. If `now_ms` is given, it finally opens and closes
-    the log, as a node's start and clean shutdown would.
+    The step backs up the files, and then calls the function `repair`. If `now_ms` is given, the step ends by opening
+    and closing the log, as a node's start and clean shutdown would.
     """
 
     def __init__(
@@ -136,7 +136,7 @@ class MetadataStep:
     ) -> None:
         """Creates a step that calls `repair`, and then removes the files in `names` from the metadata log's folder.
 
-        If `now_ms` is given, the step finally opens and closes the log, as a node's start and clean shutdown would.
+        If `now_ms` is given, the step ends by opening and closing the log, as a node's start and clean shutdown would.
         """
         self.directory = directory
         self.path = f"{directory}/{DIRECTORY_NAME}"
@@ -349,7 +349,8 @@ class _Planner:
         return Endpoints({name: Address(each.host, each.port) for name, each in listeners.items()})
 
     def _with_folders(self, image: MetadataImage) -> tuple[MetadataImage, list[str]]:
-        """Adds topics and partitions to `image` that are missing from the metadata, but have folders on disk.
+        """Adds to `image` the topics and partitions that have folders on disk but are missing from the metadata. Also
+        skips the producer ids that may be in use, and pauses retention if settings may have been lost.
 
         Returns the new image, and the names of the added topics.
         """

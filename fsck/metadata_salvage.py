@@ -1,4 +1,4 @@
-"""Reads the intact parts of a damaged metadata log: the image, the voters and the lost offsets. Read-only.
+"""Salvages the metadata image and the voters from a damaged metadata log, and lists the lost offsets. Read-only.
 
 This module starts from the newest valid snapshot or the start of the log, and applies every valid batch. A record is
 skipped if it refers to something whose own record is lost, such as a topic. If no snapshot is entirely valid, the valid
@@ -50,8 +50,8 @@ class SalvagedMetadata:
         self.voter_ids: frozenset[int] = frozenset()
         """The node ids of the voters, from the latest voters record or leader change record.
 
-        If the log has neither, all registered controllers count as voters. The set is empty if the controllers'
-        registrations are lost too.
+        If the log has neither, all registered controllers count as voters. The set is empty if no controller
+        registration is readable either.
         """
         self.lost: list[tuple[int, int]] = []
         """The first and last offset of each unreadable range of the metadata log. Ranges that the loaded snapshot
@@ -60,7 +60,7 @@ class SalvagedMetadata:
         self.left_out = 0
         """How many metadata records were skipped because they depend on a lost record.
 
-        For example, a record may refer to a topic whose own record is lost.
+        For example, a record may refer to a topic whose TopicRecord is lost.
         """
         self.is_beginning_lost = False
         """Whether the start of the log is missing and no snapshot covers it."""
@@ -77,7 +77,7 @@ class SalvagedMetadata:
         self._delta = MetadataDelta(EMPTY_IMAGE)
         self._count = 0
         self._transaction: list[Message] | None = None
-        """The records read so far of a metadata transaction that spans several batches. They are buffered until the
+        """The records of the open metadata transaction, which may span several batches. They are buffered until the
         transaction ends.
         """
         self._load()

@@ -2,5 +2,5 @@
 
 The gateway is an ordinary Kafka client, and uses none of a node's internals. `http/` has the server, request guards and
 authentication, `console/` the pages, `registry/` the schema registry, and `rest/` the REST proxy. `for_node.py` runs
-all three for a node.
+the console, the registry and the proxy for a node.
 """

@@ -2,8 +2,8 @@
 
 The node starts this process when the first HTTP client connects to one of these services.
 
-`broker/web/gateway.py` passes the process its listening sockets and a message that describes the services. Each service
-is created when the first request for that service arrives.
+`broker/web/gateway.py` passes the listening sockets and a description of the services to the process. Each service is
+created when the first request for that service arrives.
 
 The process exits after a while without requests. It also exits when its standard input closes, which happens whenever
 the node stops or is killed. And it exits when a certificate is renewed, so that the next process uses the new one.
@@ -68,9 +68,9 @@ class LaunchSpec(msgspec.Struct):
     base_path: str
     key: str
     advertised: list[tuple[str, int]] = []
-    """The advertised address of the Kafka listener that the gateway uses on its own node.
+    """The advertised address of the node's Kafka listener that the gateway uses.
 
-    The gateway redirects its own connections for this address to the first address in `client["bootstrap.servers"]`.
+    The gateway reaches that listener at the first address in `client["bootstrap.servers"]` instead.
     """
     client_addresses: list[tuple[str, int]] = []
     """The advertised addresses that the console may suggest to its users, the preferred one first.
@@ -86,10 +86,10 @@ class LaunchSpec(msgspec.Struct):
 
 
 class _LogForwarder(logging.Handler):
-    """Sends the gateway process's log records to the node that started the process.
+    """Sends the gateway process's log messages to the node that started the process.
 
-    The node writes the records to its own log. A record may report that the schema registry has denied a request. The
-    denial's details are then sent along, so that the node can track denied requests.
+    The node adds the messages to its own log output. A message may report that the schema registry has denied a
+    request. The denial's details are then sent along, so that the node can track denied requests.
     """
 
     def emit(self, record: logging.LogRecord) -> None:
@@ -163,7 +163,7 @@ def _console(spec: LaunchSpec, registry: LaunchSpec | None) -> Service:
 
 
 def _api(spec: LaunchSpec, registry: LaunchSpec | None, bound: tuple[str, int]) -> Service:
-    """Creates the registry or REST proxy for a node.
+    """Creates the schema registry or the REST proxy for a node.
 
     Settings in the service's properties file override the values that the node supplies.
     """

@@ -1,4 +1,4 @@
-"""Finds the settings of a schema registry or REST proxy that have no effect, so that a warning can list them. Pure."""
+"""Finds the ineffective settings of a schema registry or REST proxy, so that a warning can list them. Does no I/O."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ OF_COMMAND: Final = (
 )
 """The settings that apply only to the standalone commands `barnabas registry` and `barnabas rest`.
 
-They are ignored if a node runs the service.
+They are ignored if the schema registry or REST proxy runs as part of a node.
 """
 _OF_HTTP: Final = (
     *("host.name", "advertised.listeners", "authentication.method"),
@@ -29,7 +29,7 @@ _OF_HTTPS: Final = (*STORE_KEYS, "ssl.client.auth", "ssl.client.authentication")
 _OF_TRUST: Final = tuple(key for key in STORE_KEYS if key.startswith("ssl.truststore."))
 """The trust store settings.
 
-Besides Kafka connections, they apply to HTTPS requests to a schema registry or an OAuth token issuer.
+They apply to Kafka connections, and also to HTTPS requests that go to a schema registry or an OAuth token issuer.
 """
 _INHERITS: Final = re.compile(r"SASL_\w*INHERIT", re.IGNORECASE)
 

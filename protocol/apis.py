@@ -1,8 +1,8 @@
 """The APIs: keys, names, versions, listeners, header versions, and the classes of their messages.
 
 Keys 4 to 7 (LeaderAndIsr, StopReplica, UpdateMetadata, ControlledShutdown) were removed along with ZooKeeper mode and
-have no messages here; keys are never reused. A header version follows from whether the request's version is flexible
-(KIP-482). Kafka's counterparts are `ApiKeys` and `ApiMessageType`.
+have no messages here; keys are never reused. The version of a header depends on whether the request's version is
+flexible (KIP-482). Kafka's counterparts are `ApiKeys` and `ApiMessageType`.
 """
 
 from __future__ import annotations
@@ -117,8 +117,8 @@ It is far above Kafka's API keys, to avoid collisions.
 PRIVATE_CLIENT_ID: Final = "__barnabas_private"
 """The client id that a client uses to call Barnabas's private API.
 
-A broker lists that API in its ApiVersions response to every client with this id. Brokers of release 0.5 and of Apache
-Kafka do not.
+A broker lists that API in its ApiVersions response to every client with this id. Barnabas 0.5 and Apache Kafka do not
+recognize this id.
 """
 SERIES_CLIENT_ID: Final = "barnabas-series"
 """The client id that a client uses to read a broker's time series.
@@ -127,7 +127,7 @@ Time series are read through Barnabas's private API. The client first sends an A
 The response lists the private API only if the broker records time series.
 
 A separate client id is needed because of release 0.6. Its brokers list the private API for PRIVATE_CLIENT_ID, but do
-not know the time series call. They would report that call as an access denial.
+not know the time series call. Those brokers would report such a call as an access denial.
 """
 NODE_SOFTWARE: Final = "barnabas-node"
 """The client software name with which Barnabas nodes identify themselves in ApiVersions.
@@ -137,7 +137,7 @@ Controllers advertise Barnabas's private API only to clients with this software 
 BACKUP_CLIENT_ID: Final = "__barnabas_backup"
 """The client id that a client uses for backup calls, which are part of Barnabas's private API.
 
-If a broker has a backup configured, it lists that API in its ApiVersions response to a client with this id.
+The ApiVersions response to a client with this id lists that API only if the broker is configured to make backups.
 """
 
 PRODUCE_LOWEST_ADVERTISED_VERSION: Final = 0
@@ -151,8 +151,8 @@ Kafka does the same. If version 0 is not advertised, librdkafka concludes that t
 class ApiSpec(NamedTuple):
     """The description of one API: its key, name, versions and listeners.
 
-    `lowest` and `highest` bound the range of supported versions, and `flexible` is the first flexible version. With
-    `latest_unstable`, the highest version is served only if `unstable.api.versions.enable` is set.
+    `lowest` and `highest` bound the range of supported versions, and `flexible` is the first flexible version. If
+    `latest_unstable` is True, the highest version is served only if `unstable.api.versions.enable` is set.
     """
 
     key: int

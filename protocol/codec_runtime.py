@@ -1,6 +1,6 @@
 """Runtime support for generated codecs: rare cases of the format, and errors.
 
-This module's names are the globals of every generated function; see `protocol.compiler`.
+The names that this module exports are available as globals in every generated function; see `protocol.compiler`.
 """
 
 from __future__ import annotations
@@ -52,13 +52,14 @@ UNCOPIED_BYTES_MIN: Final = 4096  # smaller records are cheaper to copy than to 
 ARRAY_LENGTH_MAX: Final = 1_000_000
 """The maximum number of elements in one array, as in Apache Kafka since 4.3.2 (CVE-2026-111108).
 
-In a request, the limit applies to the sum of all arrays. Otherwise, many nested arrays could fill a request with tiny
-elements.
+In a request, the limit applies to the total number of elements in all arrays. Otherwise, many nested arrays could fill
+a request with tiny elements.
 """
 ELEMENTS_WITH_RECORDS_MAX: Final = 100_000
 """The maximum number of array elements in a request that carries records.
 
-It is lower than for other requests, because such a request is decoded without yielding to the event loop.
+The limit is lower than for other requests, because a request with records is decoded without yielding to the event
+loop.
 """
 TAGS_MAX: Final = 10_000
 """The maximum number of tagged fields in one struct (CVE-2026-111115)."""
@@ -145,8 +146,8 @@ def records_size(records: RecordBytes) -> int:
 def write_records(records: Buffer | list[Buffer], parts: list[Buffer], cuts: list[int]) -> None:
     """Appends record data to `parts`, the list of buffers that an encoder produces.
 
-    Later, the parts are copied into one buffer. This function adds a part's index to `cuts` if that part must not be
-    copied. There are two such cases:
+    Later, the parts are copied into one buffer. If a part must not be copied, this function adds the part's index to
+    `cuts`. That happens in two cases:
 
     - The part is a large buffer, which is expensive to copy.
     - The part is a range of a file, and reading it may block.

@@ -1,4 +1,4 @@
-"""Compiles message classes to Python source: the code shared by `protocol.encoder` and `protocol.decoder`.
+"""Helpers that `protocol.encoder` and `protocol.decoder` share to compile message classes to Python source.
 
 A *run* is a sequence of consecutive fixed-size fields. The generated code handles a whole run in one call of `struct`,
 together with the length or count that follows the run. Nested structs and arrays are inlined into the same function. As
@@ -47,7 +47,7 @@ def resolve(cls: type[Message]) -> tuple[ResolvedField, ...]:
 
 
 def shared_default(cls: type[Message], name: str) -> Any:
-    """Returns the default value of a message's struct field.
+    """Returns the default value of a message field whose type is a struct.
 
     All messages share this one object, and encoders recognize it by identity, so the object must not be mutated.
     """
@@ -75,7 +75,7 @@ def holds_records(cls: type[Message]) -> bool:
 
 
 def elements_max_of(cls: type[Message]) -> int:
-    """Returns the limit on the number of array elements in a message of this class.
+    """Returns the limit on the number of array elements in a message of the class `cls`.
 
     In a request, the limit applies to all arrays together. In any other message, it applies to each array separately.
     """
@@ -86,12 +86,12 @@ def elements_max_of(cls: type[Message]) -> int:
 class Source:
     """Builds the source code of one generated function.
 
-    It collects the function's lines and the globals that the function uses. Consecutive fixed-size fields wait in the
-    list `self.run` until their code is emitted together.
+    It collects the function's lines and the globals that the function uses. Consecutive fixed-size fields are gathered
+    in the list `self.run`, so that their code can be emitted together.
     """
 
     def __init__(self, cls: type[Message], version: int, *, pauses: bool = False) -> None:
-        """Starts the source of a codec for one version of a message class.
+        """Prepares to build the source code of an encoder or decoder for one version of a message class.
 
         With `pauses`, the generated function is a generator that yields after each list element.
         """

@@ -2,7 +2,7 @@
 
 There are four kinds of failure:
 
-- An expected failure is an `ErrorCode` in a response. Deeply nested code may raise the code as `ApiError`.
+- An expected failure is an `ErrorCode` in a response. A deeply nested function may raise it as an `ApiError`.
 - A protocol violation is a `DecodeError`, and closes the connection.
 - A disk failure is a `StorageError`, and takes the log directory offline.
 - A bug fails an assert.

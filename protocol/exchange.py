@@ -86,7 +86,9 @@ def ranges_of(response: ApiVersionsResponse) -> Ranges:
 
 
 def agreed_version(key: int, ranges: Ranges, newest: int | None = None) -> int:
-    """Returns the newest version of the API `key` that both this client and the peer support, but at most `newest`."""
+    """Returns the newest version of the API `key` that both this client and the peer support. If `newest` is given, the
+    result does not exceed it.
+    """
     spec = APIS[key]
     lowest, highest = ranges.get(key, (0, -1))
     highest = min(highest, spec.highest_stable if newest is None else newest)
@@ -96,7 +98,7 @@ def agreed_version(key: int, ranges: Ranges, newest: int | None = None) -> int:
 
 
 def frame_request(request: Message, version: int, correlation_id: int, client_id: str) -> list[Buffer]:
-    """Returns the request with its size and header, as consecutive buffers."""
+    """Encodes a request, preceded by its size and header. Returns the bytes as a list of buffers."""
     key = api_key(request)
     body = encode_parts(request, version)
     header = RequestHeader(
@@ -108,7 +110,7 @@ def frame_request(request: Message, version: int, correlation_id: int, client_id
 
 
 def decode_response(key: int, version: int, correlation_id: int, frame: bytes | bytearray) -> Message:
-    """Decodes a response frame whose size prefix has been removed.
+    """Decodes a response. `frame` must not include the size prefix.
 
     Raises DecodeError if the frame is malformed, or its correlation id differs from `correlation_id`.
     """

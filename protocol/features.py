@@ -1,9 +1,9 @@
 """Feature levels: which ones Apache Kafka 4.4 knows, and which ones this node supports or refuses to run with.
 
-This module has two tables. One lists the metadata versions, each with the record versions that it writes. The other
-lists the remaining features. The module also computes the ranges that a node registers and advertises, and checks a
-cluster's finalized levels. Raise a level in `FEATURES` only when Barnabas implements everything that the level promises
-to clients.
+This module has two tables. One lists the metadata versions, each with the record versions that it uses. The other lists
+the remaining features. The module also computes the ranges of supported levels that a node registers and advertises,
+and checks a cluster's finalized levels. Raise a level in `FEATURES` only when Barnabas implements everything that the
+level promises to clients.
 
 Counterpart: MetadataVersion, Feature, QuorumFeatures, BrokerFeatures (KIP-584, KIP-778, KIP-1022).
 """
@@ -40,7 +40,7 @@ DISABLED = VersionRange(0, 0)
 
 
 class MetadataVersion(IntEnum):
-    """The levels of metadata.version. Each member's name consists of a Kafka release and the internal version (IV)
+    """The levels of metadata.version. Each level's name consists of a Kafka release and the internal version (IV)
     within that release.
     """
 
@@ -130,7 +130,7 @@ class MetadataVersion(IntEnum):
 
     @property
     def partition_record_version(self) -> int:
-        """The version in which PartitionRecord and PartitionChangeRecord are written under this metadata.version."""
+        """The record version that this metadata.version uses for PartitionRecord and PartitionChangeRecord."""
         if self.is_elr_supported:
             return 2
         return 1 if self.is_directory_assignment_supported else 0
@@ -198,7 +198,7 @@ class Feature(NamedTuple):
     def default_level(self, metadata_version: MetadataVersion) -> int:
         """Returns the level of this feature in a new cluster with the given metadata.version.
 
-        This is Kafka's default, but at most the highest level that this node supports.
+        This is Kafka's default level, capped at the highest level that this node supports.
         """
         levels = [level for level, since in self.bootstrap.items() if metadata_version >= since]
         return min(max(levels, default=0), self.served)
@@ -238,7 +238,8 @@ def supported_features() -> dict[str, VersionRange]:
 def dependency_problem(name: str, level: int, levels: Mapping[str, int]) -> str | None:
     """Returns why the feature `name` cannot be finalized at `level`, or None if it can.
 
-    `levels` has the levels of the other features. Currently, a level can only require a minimum metadata.version.
+    `levels` has the levels of the other features. Currently, the only possible requirement is a minimum
+    metadata.version.
     """
     if level == 0:
         return None
@@ -249,7 +250,7 @@ def dependency_problem(name: str, level: int, levels: Mapping[str, int]) -> str 
 
 
 def unserved_levels(finalized: Iterable[tuple[str, int]]) -> list[str]:
-    """Returns error messages for the cluster's finalized feature levels that this node does not support.
+    """Returns error messages if the cluster has finalized feature levels that this node does not support.
 
     Each message includes the command that changes the levels.
     """

@@ -2,9 +2,9 @@
 
     committed_leader_epoch: Annotated[int, Int32("6+", ignorable=True)] = -1
 
-This means an int32 from version 6 on; a version that lacks the field drops it silently, whatever its value. The terms
-are those of Kafka's message specifications (KIP-482 for tags and flexible versions). Version ranges are written as in
-those specifications: "0+", "2-7", "4", "none".
+This means an int32 from version 6 on; in earlier versions, the field is silently left out, whatever its value. The
+terms are those of Kafka's message specifications (KIP-482 for tags and flexible versions). Version ranges are written
+as in those specifications: "0+", "2-7", "4", "none".
 """
 
 from __future__ import annotations

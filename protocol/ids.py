@@ -1,8 +1,8 @@
 """The identifiers used in requests, records and file names: UUIDs, partitions, and offsets with epochs.
 
 Topic ids, directory ids, incarnation ids and cluster ids are 16 raw bytes here, as on the wire; Kafka's text form
-(URL-safe base64 without padding, 22 characters) appears only in files and messages for people. The two reserved ids are
-those of `org.apache.kafka.common.Uuid`.
+(URL-safe base64 without padding, 22 characters) appears only in files and messages for people. `ZERO_UUID` and
+`METADATA_TOPIC_ID` are reserved, as in `org.apache.kafka.common.Uuid`.
 """
 
 from __future__ import annotations

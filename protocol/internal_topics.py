@@ -1,6 +1,6 @@
 """The topics in which a cluster keeps its own state.
 
-The table in this module decides which of these topics:
+The table `INTERNAL_TOPICS` decides which of these topics:
 
 - are skipped by name patterns such as `*`;
 - may use the disk reserve;
@@ -79,7 +79,7 @@ the wrong partition. Apache Kafka does not prevent such a change.
 def is_hidden_from(pattern: str, topic: str) -> bool:
     """Whether a pattern such as `*` must skip this topic, because the topic is internal.
 
-    An internal topic matches only patterns that spell out its leading underscores. For example, `__consumer_offsets`
-    matches `__*`, but not `*` or `_*`.
+    A pattern matches an internal topic only if it spells out the leading underscores of the topic's name. For example,
+    `__consumer_offsets` matches `__*`, but not `*` or `_*`.
     """
     return topic in INTERNAL_TOPICS and not pattern.startswith(topic[: len(topic) - len(topic.lstrip("_"))])

@@ -1,4 +1,6 @@
-"""Formats addresses and parses networks as Java does, for group responses, group records and ACLs."""
+"""Formats IP addresses and parses networks as Java does. ACLs use these formats, and so do the group coordinator's
+responses and records.
+"""
 
 from __future__ import annotations
 

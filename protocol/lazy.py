@@ -1,4 +1,4 @@
-"""Message classes by key, imported on first use so that a node loads only the classes that it needs."""
+"""Looks up message classes by key. Each class is imported on first use, so a node loads only the classes it needs."""
 
 from __future__ import annotations
 

@@ -30,7 +30,7 @@ class EncodeError(ValueError):
 
 
 class UnsupportedVersionError(EncodeError):
-    """The message has no such version, or the version cannot carry a field's value."""
+    """The requested version of a message does not exist, or cannot carry the value of one of the fields."""
 
 
 class MessageSpec:
@@ -113,7 +113,8 @@ class Message(msgspec.Struct, kw_only=True, gc=False):
 Encoder: TypeAlias = Callable[[Any, list[Buffer], list[int]], None]
 """A generated encoder, called as `encoder(message, parts, cuts)`.
 
-It appends the encoded pieces to `parts`, and appends to `cuts` the indexes of the pieces that should not be copied.
+The encoder appends the encoded pieces to `parts`. These pieces are later copied into one buffer. If a piece should not
+be copied, the encoder appends that piece's index to `cuts`.
 """
 
 EncoderInSteps: TypeAlias = Callable[[Any, list[Buffer], list[int]], Iterator[None]]

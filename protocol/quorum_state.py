@@ -2,9 +2,9 @@
 
     {"leaderId":1,"leaderEpoch":4,"votedId":-1,"votedDirectoryId":"AAAAAAAAAAAAAAAAAAAAAA","data_version":1}
 
-Version 1 goes with KRaft version 1 (KIP-853); version 0 has `clusterId`, `appliedOffset` and `currentVoters` in place
-of the directory id. Kafka's counterpart is `FileQuorumStateStore`. This module only encodes and decodes; the code that
-writes the file must sync it before acting on the new state.
+File version 1 is used with KRaft version 1 (KIP-853). File version 0 has `clusterId`, `appliedOffset` and
+`currentVoters` in place of `votedDirectoryId`. Kafka's counterpart is `FileQuorumStateStore`. This module only encodes
+and decodes; the code that writes the file must sync it before acting on the new state.
 """
 
 from __future__ import annotations

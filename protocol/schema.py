@@ -11,8 +11,8 @@ Kafka's defaults. So a caller passes only the fields that it cares about, by key
 classes nested in it, one level deep, under Kafka's names.
 
 Nothing is compiled at import. The first use of a (class, version) resolves the annotations and builds a table for the C
-extension (`protocol.tables`). Unusual and very large messages, and all messages without the extension, go through
-generated Python functions (`protocol.encoder`, `protocol.decoder`). Tables and functions are cached.
+extension (`protocol.tables`). Unusual and very large messages go through generated Python functions
+(`protocol.encoder`, `protocol.decoder`). If the extension is missing, all messages do. Tables and functions are cached.
 
 Decoding any bytes either returns a message or raises DecodeError. The size of the data limits how much memory the
 decoder allocates. Encoding raises EncodeError if the caller passes a value that the version cannot carry. Kafka's
@@ -126,7 +126,7 @@ A long message may have hundreds of thousands of buffers.
 """
 BYTES_AT_ONCE: Final = 64 * 1024
 ELEMENTS_AT_ONCE: Final = 5000
-"""The most array elements that the C extension decodes between two yields to the event loop.
+"""The maximum number of array elements that the C extension decodes between two yields to the event loop.
 
 `BYTES_AT_ONCE` is the corresponding limit for encoding. Either amount takes less than a millisecond.
 """
@@ -152,7 +152,7 @@ def encoder_of(cls: type[Message], version: int) -> Encoder:
 
 
 def table_of(cls: type[Message], version: int) -> Table | None:
-    """Returns the C extension's codec table for a message version, or None if the extension is missing."""
+    """Returns the C extension's codec table for one version of a message. None without the C extension."""
     try:
         return TABLES[cls][version]
     except KeyError:
@@ -209,7 +209,7 @@ def encode(message: Message, version: int) -> bytes:
 def encode_parts(message: Message, version: int) -> list[Buffer]:
     """Encodes a message as a list of consecutive buffers.
 
-    Large values of records fields are included without being copied.
+    If a field holds a large amount of record data, that data is not copied.
     """
     table = table_of(type(message), version)
     if table is not None and (encoded := native.encode_message(table, message, UNCOPIED_BYTES_MIN)) is not None:
@@ -256,7 +256,7 @@ def decode(cls: type[M], version: int, data: Buffer, position: int = 0, *, exact
 
 
 def decode_prefix(cls: type[M], version: int, data: Buffer, position: int) -> tuple[M, int]:
-    """Decodes the message that begins at `position`, and returns it with the position after it."""
+    """Decodes the message that begins at `position`, and returns the message and the position of its end."""
     function, wants_view = decoder_of(cls, version)
     if wants_view:
         if type(data) is not memoryview:
@@ -271,7 +271,7 @@ def decode_prefix(cls: type[M], version: int, data: Buffer, position: int) -> tu
 
 
 def encode_in_steps(message: Message, version: int, parts: list[Buffer]) -> Iterator[None]:
-    """Encodes a message into `parts`, as a generator that yields after each list element of a large message."""
+    """Encodes a message into `parts`, in steps. For a large message, this generator yields after each list element."""
     cls = type(message)
     table = table_of(cls, version)
     if table is not None and (encoded := native.encode_message(table, message, BYTES_AT_ONCE)) is not None:

@@ -1,9 +1,10 @@
-"""Describes messages as tables for the C extension, which encodes and decodes them several times faster than Python.
+"""Describes protocol messages as tables for the C extension. The extension encodes and decodes messages several times
+faster than Python.
 
 The C code (`protocol/native/decode.c` and `encode.c`) handles only well-formed messages, and decodes no unknown tagged
 fields. For anything else, the C code returns None, and the generated Python codecs produce the result or the error. The
-Python codecs also do all the work if the extension is missing. `tests/unit/protocol/test_tables.py` checks that both
-agree.
+Python codecs also do all the work if the extension is missing. `tests/unit/protocol/test_tables.py` checks that the C
+and Python codecs agree.
 """
 
 from __future__ import annotations
@@ -20,7 +21,9 @@ if TYPE_CHECKING:
     from protocol.native._native import Table
 
 ERROR_CODE: Final = "error_code"
-"""The name of the response fields that the error metrics count, both at the top level and in nested arrays."""
+"""The name of a response's error code fields. The error metrics count these fields, both at the top level and in nested
+arrays.
+"""
 
 
 class ValueType(IntEnum):
@@ -32,8 +35,8 @@ class ValueType(IntEnum):
 class Presence(IntEnum):
     """How a field appears in one version of a message.
 
-    ABSENT and IGNORED both mean that the version lacks the field. To encode a message, an ABSENT field must be at its
-    default value, while any value of an IGNORED field is dropped.
+    ABSENT and IGNORED both mean that the version lacks the field. Encoding fails if an ABSENT field is not at its
+    default value. The value of an IGNORED field is simply dropped.
     """
 
     IN_PLACE, TAGGED, ABSENT, IGNORED, UNKNOWN_TAGS = range(5)

@@ -1,5 +1,5 @@
-"""The settings that throttle replication during a reassignment, and how they are told apart from a user's own
-throttles.
+"""The settings that throttle replication during a reassignment, and the marks that distinguish this throttle from one
+that a user has set.
 
 A throttle has two parts: rates in the brokers' settings, and lists of throttled replicas in the topics' settings. Each
 list entry has the form PARTITION:BROKER.
@@ -8,8 +8,8 @@ When a Barnabas command throttles a reassignment, the command marks each topic b
 list of throttled leaders. `MARK` names no real broker. When the reassignment ends, the controller removes the lists of
 the marked topics, and the rates of the brokers in those lists.
 
-A user may have set a broker's rates before the reassignment, and those rates must stay. Commands such as `rebalance`
-then mark the topic with a `KEEPS_RATES` entry for that broker, and the controller keeps that broker's rates.
+A user may have set a broker's rates before the reassignment, and those rates must stay. In that case, commands such as
+`rebalance` use a different mark: a `KEEPS_RATES` entry for that broker. The controller then keeps the broker's rates.
 
 A topic with a `KEEPS_RATES` entry does not get `MARK`. The reason is that controllers of older releases know only
 `MARK`, and would remove the user's rates. Such a controller ignores a topic without `MARK`, so the command has to

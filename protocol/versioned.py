@@ -1,7 +1,7 @@
 """Encodes and decodes messages that have an int16 version prefix.
 
-Such messages are the subscriptions and assignments inside group requests, the principals inside Envelope, the values of
-transaction markers, and producer snapshots.
+The prefix is used for the subscriptions and assignments inside group requests, the principals inside Envelope, the
+values of transaction markers, and producer snapshots.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ def encode_versioned(message: Message, version: int) -> bytes:
 
 
 def decode_versioned(cls: type[M], data: Buffer, *, allow_newer: bool = False) -> tuple[M, int]:
-    """Decodes a message with an int16 version prefix, and returns it with its version.
+    """Decodes a message that has an int16 version prefix. Returns (message, version).
 
     With `allow_newer`, an unknown higher version is decoded as the highest known version, and trailing bytes are
     ignored. Kafka does the same for the consumer protocol, whose new fields come at the end.

@@ -37,7 +37,7 @@ def encode_unsigned_varint(value: int) -> bytes:
 
 
 def decode_unsigned_varint(data: Buffer, position: int) -> tuple[int, int]:
-    """Decodes an unsigned varint of at most 32 bits, and returns it with the position after it."""
+    """Decodes an unsigned varint of at most 32 bits, and returns (value, position after the varint)."""
     try:
         first = data[position]
     except IndexError:
@@ -56,7 +56,7 @@ def continue_unsigned_varint(data: Buffer, position: int, first: int) -> tuple[i
 
 
 def decode_unsigned_varlong(data: Buffer, position: int) -> tuple[int, int]:
-    """Decodes an unsigned varint of at most 64 bits, and returns it with the position after it."""
+    """Decodes an unsigned varint of at most 64 bits, and returns (value, position after the varint)."""
     try:
         first = data[position]
     except IndexError:
@@ -91,12 +91,12 @@ def encode_varint(value: int) -> bytes:
 
 
 def decode_varint(data: Buffer, position: int) -> tuple[int, int]:
-    """Decodes a signed varint of at most 32 bits, and returns it with the position after it."""
+    """Decodes a signed varint of at most 32 bits, and returns (value, position after the varint)."""
     raw, position = decode_unsigned_varint(data, position)
     return (raw >> 1) ^ -(raw & 1), position
 
 
 def decode_varlong(data: Buffer, position: int) -> tuple[int, int]:
-    """Decodes a signed varint of at most 64 bits, and returns it with the position after it."""
+    """Decodes a signed varint of at most 64 bits, and returns (value, position after the varint)."""
     raw, position = decode_unsigned_varlong(data, position)
     return (raw >> 1) ^ -(raw & 1), position

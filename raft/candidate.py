@@ -1,6 +1,6 @@
 """The two states of a node that runs for election, and their vote count.
 
-A Prospective node asks the voters whether it would win, without raising the epoch (pre-vote, KIP-996). So a member that
+A Prospective node asks the voters whether it would win, without raising the epoch (pre-vote, KIP-996). So a voter that
 returns after a network partition does not disrupt a healthy quorum. A Candidate has raised the epoch and durably voted
 for itself. Counterparts in Kafka: EpochElection, ProspectiveState, CandidateState.
 """
@@ -15,8 +15,8 @@ from raft.voters import NO_ENDPOINTS, Endpoints, ReplicaKey, VoterSet
 class EpochElection:
     """The tally of one election: which voters have granted their vote, rejected it, or not responded yet.
 
-    A later response replaces an earlier one. The node's vote for itself counts only if the node is a voter (see
-    `Quorum.may_start_election`).
+    If a voter responds twice, its later response counts. The node's vote for itself counts only if the node is a voter
+    (see `Quorum.may_start_election`).
     """
 
     __slots__ = ("_votes", "voters")

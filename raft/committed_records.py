@@ -1,10 +1,10 @@
 """Stops a node if following the Raft leader would require it to truncate committed records.
 
 Raft normally guarantees that a new leader has every committed record. The guarantee depends on a majority of the voters
-having each such record. An operator can break this condition by adding empty voters to the configuration, or by
-restoring old copies of several disks. The quorum may then elect a leader that lacks committed records, and the cluster
-has two versions of its metadata. Only the operator knows which is right. So a node stops if it has committed records
-that the leader lacks, and leaves its log unchanged. Apache Kafka truncates the log instead.
+having each such record. An operator can break this condition by adding voters with empty logs to the configuration, or
+by restoring old copies of several disks. The quorum may then elect a leader that lacks committed records, and the
+cluster has two versions of its metadata. Only the operator knows which is right. So a node stops if it has committed
+records that the leader lacks, and leaves its log unchanged. Apache Kafka truncates the log instead.
 
 There is one exception: records that change no metadata, such as NoOpRecords, may be truncated. To check for this
 exception, `driver.py` reads the records that would be truncated.
@@ -40,9 +40,9 @@ def check_truncation(config: QuorumConfig, leader_id: int | None, offset: int, h
 def check_same_history(config: QuorumConfig, leader_id: int, end_offset: int, leader_offset: int) -> None:
     """Raises QuorumInvariantError if this node's metadata log is from a different history than the leader's.
 
-    When the controllers' logs have diverged, the operator picks one with `barnabas keep-history`, and that starts a new
-    history. A node from another history must not follow the leader, because its partition data would not match the
-    leader's metadata.
+    When the controllers' logs have diverged, the operator picks one log with `barnabas keep-history`. That choice
+    starts a new history. A node from another history must not follow the leader, because its partition data would not
+    match the leader's metadata.
     """
     if end_offset == 0 or is_same_history(end_offset, leader_offset):
         return

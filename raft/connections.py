@@ -1,9 +1,9 @@
 """Tracks which peers can be sent a request.
 
-At most one request is in flight to each peer, and a failure causes a backoff. The search for a ready bootstrap server
-starts at a random position in the list.
+At most one request is in flight to each peer, and a failure causes a backoff. A peer for which no state is stored is
+ready for a request.
 
-Counterpart in Kafka: RequestManager. A peer for which no state is stored is ready for a request.
+Counterpart in Kafka: RequestManager.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ class RequestManager:
         self._bootstrap_servers = list(servers)
 
     def add_bootstrap_server(self, server: Node) -> None:
-        """Adds a bootstrap server unless its address is already listed.
+        """Adds a bootstrap server unless one with the same address is already known.
 
         The new server replaces any earlier server with the same id.
         """
@@ -74,7 +74,7 @@ class RequestManager:
             self._bootstrap_servers = [*(each for each in self._bootstrap_servers if each.id != server.id), server]
 
     def set_voters(self, voters: Sequence[Node]) -> None:
-        """Sets the current voters. When this node looks for the leader, it asks these voters as well as the configured
+        """Sets the current voters. When this node looks for the leader, it asks both these voters and the configured
         bootstrap servers.
 
         The node can then still find the leader after all its bootstrap servers have been removed from the cluster.

@@ -1,7 +1,7 @@
 """Detects misconfigurations between quorum members, and logs them with a remedy for the operator.
 
-A node keeps retrying, because the operator may fix the other node. But the backoff grows with each request that a peer
-rejects. So a misconfigured quorum uses almost no CPU, and logs the reason once a minute.
+A node keeps retrying a request that a peer rejects, because the operator may fix the peer. But the backoff grows with
+each rejection. So a misconfigured quorum uses almost no CPU, and logs the reason once a minute.
 """
 
 from __future__ import annotations
@@ -131,7 +131,7 @@ def on_missing_address(quorum: Quorum, voter_id: int, endpoints: Endpoints) -> N
 def on_control_records(quorum: Quorum, records: Iterable[ControlRecord]) -> None:
     """Logs a warning if the voters in the leader's LeaderChange record differ from this node's static voters.
 
-    Static voters come from each node's own configuration, so they can differ.
+    Static voters come from each node's own configuration, so nodes can disagree about them.
     """
     if quorum.membership.kraft_version > 0 or len(quorum.membership.voters) == 0:
         return

@@ -61,7 +61,9 @@ def on_response(quorum: Quorum, event: ResponseArrived) -> None:
 
 
 def _handle_response(quorum: Quorum, event: ResponseArrived, message: Message) -> bool:
-    """Passes a response to its API's handler. Returns False if this node should back off from the sender."""
+    """Passes a response to its API's handler. Returns False if this node should wait before its next request to the
+    response's sender.
+    """
     match message:
         case VoteResponse():
             return elections.on_vote_response(quorum, event, message)

@@ -120,7 +120,7 @@ class Clock(Protocol):
 
 
 class Transport(Protocol):
-    """Sends Raft requests to the other members.
+    """Sends Raft requests to the other members of the quorum.
 
     The transport picks the API version. The transport raises UnsupportedVersionError if the peer supports no version
     that can carry the request. Any other failure is an OSError, a TimeoutError or an ApiError.
@@ -201,7 +201,8 @@ class RaftDriver:
         self._unawaited: set[int] = set()
         """The base offsets of the uncommitted batches that do not need an immediate sync.
 
-        These are the NoOpRecords that an idle controller writes in a quorum of one. No request waits for these batches.
+        These batches hold only the NoOpRecords that an idle controller writes in a quorum of one. No request waits for
+        them.
         """
         # For metrics: entries appended as leader, and their commit latency.
         self._uncommitted: deque[tuple[int, float]] = deque()
@@ -255,10 +256,10 @@ class RaftDriver:
 
     async def close(self, timeout_ms: float | None = None, nobody_left: asyncio.Future[None] | None = None) -> None:
         """Hands over leadership if possible, syncs the log, and stops the driver. After a fatal error, the handover and
-        the sync are skipped.
+        the sync are skipped. The handover is also skipped if the disk is full.
 
         A leader waits up to `timeout_ms` for another voter to take over. If the caller learns that no other voter is
-        running, it can end that wait early by completing the future `nobody_left`.
+        running, it can cut the wait short by completing the future `nobody_left`.
         """
         if self._is_closed:
             return
@@ -482,7 +483,7 @@ class RaftDriver:
         self._step(ResignRequested(epoch))
 
     def use_addresses(self, addresses: Mapping[int, Address]) -> None:
-        """Sets the preferred addresses of quorum members, by node id.
+        """Gives the driver a preferred address for each quorum member in `addresses`, by node id.
 
         The driver tries a member's preferred address before the address in the voter set. The preferred addresses also
         replace the bootstrap servers, unless `addresses` is empty.
@@ -636,7 +637,7 @@ class RaftDriver:
         self._cleaner = asyncio.get_running_loop().call_later(CLEAN_INTERVAL_MS / 1000, self._clean)
 
     def _clean(self) -> None:
-        """Deletes the old parts of the metadata log that are past retention and are covered by a snapshot."""
+        """Applies retention to the metadata log. Only records that a snapshot covers are deleted."""
         self._schedule_clean()
         if self._fault is not None or self._blocked_on is not None:
             return
@@ -815,7 +816,7 @@ class RaftDriver:
                 self._spawn(self._sync_committed_offset(job))
 
     async def _sync_committed_offset(self, job: Callable[[], None] | None) -> None:
-        """Syncs the file with the committed offset to disk, in the background.
+        """Syncs the file that stores the committed offset. The sync runs in the background.
 
         Commits never wait for this sync. There is a pause between two such syncs, to limit the load on a busy disk.
         """
@@ -1023,7 +1024,7 @@ class RaftDriver:
 def _note_failure(done: asyncio.Future[None]) -> None:
     """Logs a warning if old files of the metadata log could not be deleted.
 
-    The failure is not fatal: the files only waste space, and the next start tries to delete them again.
+    The failure is not fatal: the files only waste space, and the node tries again to delete them when it restarts.
     """
     fault = None if done.cancelled() else done.exception()
     if fault is not None:

@@ -9,7 +9,7 @@ The sender of a request acts on the error code, so each request is validated in 
 5. whether the request is addressed to this replica
 
 Because step 4 comes before step 5, this node adopts a newer epoch even from a request that is addressed to another
-replica. Counterparts in Kafka: the three handlers in KafkaRaftClient; `canGrantVote` of its states.
+replica. Counterparts in Kafka: KafkaRaftClient's handlers for these requests, and `canGrantVote` of each Raft state.
 """
 
 from __future__ import annotations
@@ -94,7 +94,7 @@ def on_vote_request(quorum: Quorum, event: RequestArrived, request: VoteRequest)
 def _check_vote(quorum: Quorum, partition: VoteRequest.PartitionData) -> ErrorCode:
     """Validates the epochs and the offset in a Vote request.
 
-    The candidate's epoch must be above the last epoch in its log; in a pre-vote, the two epochs may be equal.
+    The candidate's epoch must be above the epoch of its last record. In a pre-vote, the two epochs may be equal.
     """
     limit = partition.replica_epoch if partition.pre_vote else partition.replica_epoch - 1
     if partition.last_offset < 0 or not 0 <= partition.last_offset_epoch <= limit:
@@ -292,7 +292,7 @@ def on_end_quorum_epoch_response(quorum: Quorum, event: ResponseArrived, respons
 
 
 def _check_address(quorum: Quorum, request: VoteRequest | BeginQuorumEpochRequest | EndQuorumEpochRequest) -> ErrorCode:
-    """Checks that a request is for this cluster and the metadata partition."""
+    """Checks that a request is for this cluster and for the metadata log's partition."""
     if checks.is_wrong_cluster(quorum, request.cluster_id):
         return ErrorCode.INCONSISTENT_CLUSTER_ID
     return ErrorCode.NONE if rpc.names_metadata_partition(request) else ErrorCode.INVALID_REQUEST
@@ -303,8 +303,8 @@ def _handle_common(
 ) -> bool | None:
     """Handles what Vote, BeginQuorumEpoch and EndQuorumEpoch responses have in common.
 
-    Returns None if the response has no error, and the caller must process it further. Otherwise returns True if the
-    next request may be sent immediately, and False to back off.
+    Returns None if the response has no error; the caller must then process the response further. In all other cases,
+    returns True if the next request may be sent immediately, and False to back off.
     """
     if response.error_code != ErrorCode.NONE:
         return disagreements.on_refusal(quorum, event.node, response.error_code)
@@ -323,8 +323,7 @@ def _handle_common(
 def on_request_failed(quorum: Quorum, event: ResponseArrived) -> None:
     """Handles a request that got no response.
 
-    The request may have been a pre-vote, sent to a node whose release does not support pre-votes. In that case, this
-    node becomes a candidate at once.
+    If a pre-vote request failed because the receiver does not support pre-votes, this node becomes a candidate at once.
     """
     if event.error == ErrorCode.UNSUPPORTED_VERSION and isinstance(quorum.state, Prospective):
         quorum.transition_to_candidate()
@@ -336,7 +335,7 @@ def on_request_failed(quorum: Quorum, event: ResponseArrived) -> None:
 
 
 def _on_refused(quorum: Quorum, node_id: int) -> None:
-    """Brings the next election forward if `node_id` is the leader and has refused a connection.
+    """Schedules an early election if `node_id` is the leader and has refused a connection.
 
     A refused connection suggests that the leader's process has died. Kafka would still wait for the whole fetch
     timeout. That wait gains nothing, because the process will not be the leader after its restart. So this voter

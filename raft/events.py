@@ -67,7 +67,8 @@ class QuorumConfig(msgspec.Struct, frozen=True):
     """The committed offset that this node stored on disk before its last restart. The true committed offset may be
     higher.
 
-    The log is never truncated below this offset. The value is not used to initialize the high watermark.
+    The log is not truncated below this offset, except after a `ReleaseIdleEnd` check. The value is not used to
+    initialize the high watermark.
     """
     may_create_cluster: bool = True  # if not, an empty log starts no election before `NewClusterAllowed`
 
@@ -90,7 +91,8 @@ class TimePassed(msgspec.Struct, frozen=True):
 
 
 class NewClusterAllowed(msgspec.Struct, frozen=True):
-    """Event: from now on, this member may start an election even if its log is empty, which creates a new cluster."""
+    """Event: from now on, this member may start an election even if its log is empty. Such an election creates a new
+    cluster."""
 
 
 class RequestArrived(msgspec.Struct, frozen=True):
@@ -192,9 +194,9 @@ class BootstrapServersChanged(msgspec.Struct, frozen=True):
 
 
 class VotersLost(msgspec.Struct, frozen=True):
-    """Event: the disks of these voters are permanently lost.
+    """Event: the disks of the voters in `keys` are permanently lost.
 
-    The caller must guarantee this, because Raft cannot verify it.
+    The caller must be certain of the loss, because Raft cannot verify it.
     """
 
     keys: frozenset[ReplicaKey]
@@ -257,13 +259,14 @@ class SyncLog(msgspec.Struct, frozen=True):
 
 
 class ReleaseIdleEnd(msgspec.Struct, frozen=True):
-    """Effect: check whether this node may truncate its log to `offset`, although that drops committed records.
+    """Effect: check whether this node may truncate its log to `offset`, even though the truncation drops committed
+    records.
 
     This node has records from `offset` on that the leader lacks. Some of these records are committed: they lie below
     the committed offset that this node stored before its last restart.
 
-    The driver reads the records. If they change no metadata, as with NoOpRecords, it allows the truncation with an
-    `IdleEndReleased` event. Otherwise this node stops.
+    The Raft driver reads the records. If they change no metadata, as with NoOpRecords, the driver allows the truncation
+    with an `IdleEndReleased` event. Otherwise this node stops.
     """
 
     offset: int
@@ -398,8 +401,8 @@ class QuorumInvariantError(Exception):
 
 
 class DuplicateNodeIdError(Exception):
-    """Raised when another process has the same node id as this node, and either leads the quorum or has replaced this
-    node.
+    """Raised when another process has this node's id. That process either leads the quorum or has taken this node's
+    place.
 
     The message is written for the operator.
     """

@@ -13,7 +13,9 @@ from raft.voters import NO_ENDPOINTS, Endpoints, ReplicaKey
 
 @dataclass(slots=True)
 class Unattached:
-    """The state of a member that knows the epoch, and perhaps the leader's id, but not the leader's address."""
+    """The state of a voter or observer that knows the epoch, and perhaps the leader's id, but not the leader's
+    address.
+    """
 
     epoch: int
     election_at_ms: float
@@ -25,7 +27,7 @@ class Unattached:
 
 @dataclass(slots=True)
 class FetchingSnapshot:
-    """The snapshot that is being fetched from the leader, and its progress."""
+    """The snapshot that is being fetched from the leader, and how much of it has arrived."""
 
     snapshot_id: OffsetAndEpoch
     position: int = 0

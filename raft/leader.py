@@ -2,7 +2,7 @@
 
 For the high watermark, the leader's own log counts only as far as it is synced. Another voter's log counts up to its
 fetch offset, because a voter syncs before each fetch. The high watermark never decreases, and does not advance until a
-majority has a record of the leader's own epoch (Raft, section 5.4.2).
+majority has stored a record from the leader's own epoch (Raft, section 5.4.2).
 
 The leader resigns if it gets no fetches from a majority for 1.5 fetch timeouts (KAFKA-15489). Counterparts in Kafka:
 LeaderState, ResignedState, AddVoterHandlerState, RemoveVoterHandlerState, KRaftVersionUpgrade.
@@ -98,7 +98,7 @@ class Leader:
     voted_key: None = field(default=None, init=False)
     _fetched_voters: set[int] = field(default_factory=set)
     _directories: dict[int, tuple[Uuid | None, Uuid | None]] = field(default_factory=dict)
-    """For each node id, the last two different directory ids seen in its fetches, as (newer, older)."""
+    """For each node id, the last two different directory ids seen in that node's fetch requests, as (newer, older)."""
 
     @property
     def leader_id(self) -> int:
@@ -120,7 +120,7 @@ class Leader:
     def majority_heard_ms(self) -> float:
         """The last time at which a majority of voters had contacted this leader.
 
-        Both a fetch and a vote in the election count as contact.
+        A fetch counts as contact, and so does a vote in this leader's election.
 
         Infinity for a sole voter, which is a majority by itself.
         """
@@ -256,8 +256,8 @@ class Leader:
         return float("inf") if len(self.voters) == 1 and self.leader_id in self.voters else self.check_quorum_at_ms
 
     def on_voter_heard(self, key: ReplicaKey, now: Now) -> None:
-        """Records a voter's fetch. Once a majority has fetched, the deadline at which this leader would resign
-        (check-quorum) is extended.
+        """Notes that a voter has fetched. Once a majority has fetched, this leader postpones its check-quorum deadline,
+        the time at which it would resign.
         """
         if self.is_voter(key):
             self._fetched_voters.add(key.id)

@@ -1,9 +1,11 @@
 """Delivers the committed metadata log and leader changes, in order, to the *listeners* that consume them.
 
-A new listener gets the latest snapshot, then the log from there to the high watermark, and then each later commit.
+A new listener gets the latest snapshot, then the log from the snapshot's end to the high watermark, and then each later
+commit.
 
-A listener usually learns of a leader change at once. But if this node has become the leader, the listener must first
-have seen all records of earlier epochs. So it is notified only after it has read the new epoch's first record.
+A listener usually learns of a leader change at once. But if this node has become the leader, the listener must see all
+records of earlier epochs before the notification. So the listener is notified only after it has read the new epoch's
+first record.
 
 If this node appended a batch itself, listeners get the original record objects. Any other batch is read from the log
 and decoded lazily, record by record. That keeps a large batch from blocking the event loop. Counterparts in Kafka:
@@ -35,8 +37,8 @@ VersionedRecord = tuple[Message, int]
 
 
 class LazyRecords(Sequence[VersionedRecord]):
-    """The records of a batch, decoded again on each iteration. Iteration raises DecodeError at a record of an unknown
-    type.
+    """The records of a batch, which are decoded anew each time the sequence is iterated. Iterating raises DecodeError
+    at a record of an unknown type.
     """
 
     __slots__ = ("_batch",)
@@ -220,7 +222,7 @@ class ListenerContext:
             self._listener.on_leader_change(leader.leader_id, leader.epoch)
 
     async def _load_snapshot(self) -> bool:
-        """Moves the listener to an offset from which it can read the log. Returns False if no move is needed.
+        """Moves the listener's read position to an offset that the log has. Returns False if no move is needed.
 
         A move is needed if the listener is new, or if its next record has been deleted from the log. The listener then
         gets the latest snapshot, and continues after that snapshot. If there is no snapshot, the listener starts at

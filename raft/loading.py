@@ -1,7 +1,7 @@
 """Loads kraft.version, the voters, and a checksum for each recent epoch from the metadata log at startup.
 
-This blocks on the disk, so the driver runs it off the event loop, before the log has other users. Counterpart in Kafka:
-KRaftControlRecordStateMachine.updateState.
+Loading blocks on the disk, so the Raft driver runs it off the event loop, before anything else uses the log.
+Counterpart in Kafka: KRaftControlRecordStateMachine.updateState.
 """
 
 from __future__ import annotations
@@ -21,8 +21,8 @@ READ_SIZE_BYTES = 1024 * 1024
 
 
 def load_membership(log: ReplicatedLog, outline: LogOutline, static_voters: VoterSet) -> Membership:
-    """Reads the voters and kraft.version from the latest snapshot and the whole log after it, committed or not. Raises
-    SnapshotError or DecodeError."""
+    """Reads the voters and kraft.version from the latest snapshot and the whole log after it, including uncommitted
+    records. Raises SnapshotError or DecodeError."""
     membership = Membership(static_voters)
     offset = outline.start_offset
     snapshot_id = outline.latest_snapshot
@@ -41,8 +41,8 @@ def load_membership(log: ReplicatedLog, outline: LogOutline, static_voters: Vote
 def load_first_checksums(log: ReplicatedLog, outline: LogOutline) -> None:
     """Reads the CRC of each recent epoch's first batch into `outline.first_checksums`.
 
-    Members compare these CRCs to detect logs that have different records in the same epoch. If an epoch's first batch
-    is deleted or damaged, the epoch gets no entry, and is not compared.
+    Raft replicas compare these CRCs to detect logs that have different records in the same epoch. If an epoch's first
+    batch is deleted or damaged, the epoch gets no entry, and is not compared.
     """
     for epoch, start_offset in outline.epochs[-FIRST_CHECKSUMS_MAX:]:
         with suppress(ApiError, DecodeError):

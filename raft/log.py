@@ -67,7 +67,7 @@ class LogOutline:
     first_checksums: dict[int, int] = field(default_factory=dict, compare=False)
     """Maps each recent leader epoch to the CRC of its first batch.
 
-    If most voters are restored from old disks, they can elect a leader in an epoch that was already used. Two logs then
+    If most voters are restored from old disks, they can reuse an epoch number when they elect a leader. Two logs then
     have different records under the same epoch number. The CRC reveals this, because the first batch contains the
     leader's id and a timestamp.
     """
@@ -175,7 +175,7 @@ class LogOutline:
         del self.epochs[bisect_left(self.epochs, offset, key=lambda entry: entry.start_offset) :]
 
     def truncate_to_snapshot(self, snapshot_id: OffsetAndEpoch) -> None:
-        """Updates the outline for a log that drops all its records, and restarts at the snapshot's end offset."""
+        """Updates the outline for a log that drops all its records and continues at the snapshot's end offset."""
         self.start_offset = self.end_offset = snapshot_id.offset
         self.epochs.clear()
         self.first_checksums.clear()
@@ -259,7 +259,7 @@ class ReplicatedLog(Protocol):
     """The metadata log on disk, as the Raft driver uses it.
 
     Only the driver calls these methods. Some methods return a function, a log range, or a snapshot reader or writer.
-    Only these objects may be used in other threads.
+    Other threads may use only these returned objects.
 
     A write that fails raises StorageError, and the log must not be used after that. An append may also raise
     NoSpaceError, and can then be retried.
@@ -292,7 +292,7 @@ class ReplicatedLog(Protocol):
         ...
 
     def read(self, start_offset: int, max_bytes: int, end_offset: int) -> LogRange:
-        """Returns the part of the log from the batch that contains `start_offset` up to `end_offset`.
+        """Reads the log up to `end_offset`, beginning with the batch that contains `start_offset`.
 
         The result is limited to `max_bytes`, but has at least one batch.
         """
@@ -325,26 +325,27 @@ class ReplicatedLog(Protocol):
     def store_committed_offset(self, offset: int) -> None:
         """Stores the committed offset in a file, but does not sync that file.
 
-        The log's records below `offset` must be committed and already synced, because the node relies on that after a
-        restart.
+        The log's records below `offset` must be committed and already synced, because a restarted node assumes that
+        they are.
         """
         ...
 
     def take_committed_sync(self) -> Callable[[], None] | None:
         """Returns a function that syncs the file in which the committed offset is stored, or None if no sync is needed.
 
-        A sync is needed only if the offset has advanced past a record that changes metadata. The function may run in
-        any thread.
+        A sync is needed only if the committed offset has advanced past a record that changes metadata. The function may
+        run in any thread.
         """
         ...
 
     def release_idle_end(self, offset: int) -> bool:
-        """Tries to prepare the log for a truncation to `offset` that drops committed records. Returns whether the
+        """Tries to prepare the log for dropping committed records, by a truncation to `offset`. Returns whether the
         truncation may go ahead.
 
         Such a truncation is needed when a new leader lacks the records from `offset` on. It is allowed only if all
-        these records are readable and change no metadata, like NoOpRecords. In that case, this method lowers the stored
-        committed offset to `offset`, and deletes the snapshots that end after `offset`. This method blocks on the disk.
+        these records are readable and change no metadata (NoOpRecords, for example). In that case, this method lowers
+        the stored committed offset to `offset`, and deletes the snapshots that end after `offset`. This method blocks
+        on the disk.
         """
         ...
 

@@ -45,7 +45,8 @@ logger = logging.getLogger(__name__)
 EPOCH_LEAP: Final = 1000
 """How much a voter adds to its epoch when it is forced to continue alone because all other voters are lost.
 
-The lost voters may have held elections that this voter missed. Its new epoch must be above all of theirs.
+The lost voters may have held elections that this voter missed. This voter's new epoch must be above the epochs of those
+elections.
 """
 
 
@@ -117,7 +118,8 @@ class Refusal(NamedTuple):
 def _check_change(quorum: Quorum, request: AddRaftVoterRequest | RemoveRaftVoterRequest) -> Refusal | None:
     """Validates a request to add or remove a voter. Returns the reason for rejecting it, or None if it is valid.
 
-    The request must be for this cluster, this node must be the leader, and the voter's key must include a directory id.
+    The request must be for this cluster, this node must be the leader, and the request must give the voter's id and
+    directory id.
     """
     if checks.is_wrong_cluster(quorum, request.cluster_id):
         reason = f"the request is for cluster {request.cluster_id}, this is {quorum.config.cluster_id}"
@@ -384,7 +386,7 @@ def maybe_update_voter(quorum: Quorum, follower: Follower) -> float | None:
     """Sends UpdateRaftVoter to the leader if this voter's endpoints or supported versions have changed.
 
     If the request was sent, returns the time at which to call this function again. Otherwise returns None, and the
-    caller is free to send a fetch request.
+    caller may send a Fetch request instead.
     """
     if quorum.now.ms < follower.update_voter_at_ms:
         return None
@@ -444,8 +446,8 @@ def _find_replacement(quorum: Quorum) -> VoterNode | None:
 def check_not_replaced(quorum: Quorum) -> None:
     """Raises ReplacedNodeError if another voter has taken over this node's id.
 
-    Call this only when this node has caught up with the leader's log. Before that, the log may show an old replacement
-    that a later record reverses.
+    Call this only when this node has caught up with the leader's log. Before that, this node's log may show that the
+    node was replaced, and still lack a later record that reverses the replacement.
     """
     replacement = _find_replacement(quorum)
     if replacement is not None:
@@ -498,8 +500,8 @@ def _on_join_response(code: int, expected: tuple[ErrorCode, ...]) -> bool:
     """Handles the leader's response to an AddRaftVoter or RemoveRaftVoter request that `maybe_join` has sent.
 
     Returns True if the response's error `code` is NONE or is in `expected`. The expected errors are harmless, such as
-    the timeout from a busy leader, and this node simply asks again later. For any other error, the function logs a
-    warning and returns False, which tells the caller to back off.
+    the timeout error that a busy leader returns, and this node simply asks again later. For any other error, the
+    function logs a warning and returns False, which tells the caller to back off.
     """
     error = error_code(code)
     if error == ErrorCode.NONE or error in expected:

@@ -1,8 +1,8 @@
 """Lets an observer rejoin a quorum whose epoch has decreased because most voters were restored from old disks.
 
 After such a restore, an observer may know epoch 20 while the new leader is in epoch 12. The leader rejects the
-observer's fetches, because their epoch is later than its own. A voter in this situation would start an election. An
-observer cannot, and would wait silently until the quorum happens to reach epoch 20.
+observer's fetches, because they carry a later epoch than the leader's. A voter in this situation would start an
+election. An observer cannot, and would wait silently until the quorum happens to reach epoch 20.
 
 So the observer sends its epoch in a tagged field. The leader steps down and moves to that epoch, which Raft always
 allows. The next leader accepts the observer's fetches, and the two logs are compared as usual (`committed_records.py`).

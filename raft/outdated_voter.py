@@ -1,8 +1,8 @@
 """Stops a node that wrongly believes it is the only voter.
 
-Suppose that a quorum grows from one voter to three, and the first voter's disk is then restored from before that
-change. The restored node takes itself for the only voter. It needs no votes and may know no other node's address, so it
-would never notice its mistake.
+Suppose that a quorum grows from one voter to three, and the first voter's disk is then restored to its state before
+that change. The restored node takes itself for the only voter. It needs no votes and may know no other node's address,
+so it would never notice its mistake.
 
 To reveal the mistake, each voter adds two things to its requests: its committed voter set, and a log offset at which
 that set applies. The restored node compares this offset with the offset at which it became the only voter. A higher

@@ -2,17 +2,17 @@
 
     step(event, now) -> effects        deadline: when to call step(TimePassed()) if nothing else happens
 
-It uses no clock, socket, file or task, and knows only a summary of the log (`LogOutline`). `TRANSITIONS` lists the
-allowed moves between the six states; `elections.py`, `replication.py`, `membership.py` and the poll functions here
-trigger these moves.
+The state machine uses no clock, socket, file or asyncio task, and knows only a summary of the log (`LogOutline`).
+`TRANSITIONS` lists the allowed moves between the six states; `elections.py`, `replication.py`, `membership.py` and the
+poll functions here trigger these moves.
 
     Unattached   the leader of the epoch is unknown        Prospective  collects pre-votes
     Follower     fetches from the leader                   Candidate    collects votes in a new epoch
     Leader       appends, serves fetches, commits          Resigned     led this epoch, and never will again
 
 A voter can be in all six states. An observer (not in the voter set) is only ever Unattached or Follower, unless it was
-just removed (`may_start_election`). Even a sole voter holds an election. Within one step, it goes from Unattached or
-Resigned through Prospective and Candidate to Leader.
+just removed from the voter set (`may_start_election`). Even a sole voter holds an election. Within one step, it goes
+from Unattached or Resigned through Prospective and Candidate to Leader.
 
 Invariants, asserted here: the epoch and the high watermark never decrease; each epoch has one vote per node and one
 leader; nothing below the high watermark is truncated. Every change of (epoch, leader, vote) emits a PersistElection
@@ -105,7 +105,7 @@ def _number_servers(servers: Sequence[Address]) -> list[Node]:
 class Quorum:
     """The Raft state machine of one quorum member.
 
-    `membership` and `outline` describe the log at startup, and this object modifies both from then on.
+    The arguments `membership` and `outline` describe the log at startup. This object then updates both in place.
     """
 
     def __init__(
@@ -354,9 +354,10 @@ class Quorum:
         self.emit(SendResponse(request_id, message))
 
     def send(self, node: Node, make: Callable[[], Message]) -> float:
-        """Sends the request that `make` builds, unless `node` already has a request in flight or is in backoff.
+        """Sends the request that `make` builds, unless a request to `node` is already in flight or `node` is in
+        backoff.
 
-        Returns the time at which to call this again. The node may be ready sooner, if its response arrives.
+        Returns the time at which to call this again. A response from `node` may allow the next request sooner.
         """
         if self.connections.is_ready(node, self.now.ms):
             request = second_quorum.add_known_voters(self, make())
@@ -392,9 +393,9 @@ class Quorum:
                 return
 
     def _announce(self) -> None:
-        """Notifies listeners of a new epoch or a newly known leader.
+        """Emits a ChangeLeader effect if there is a new epoch or a newly known leader.
 
-        A resignation is not announced; listeners learn of the resignation when the next epoch begins.
+        A resignation is not announced; the rest of the node learns of it when the next epoch begins.
         """
         state = self.state
         if isinstance(state, Resigned):
@@ -506,10 +507,9 @@ class Quorum:
         return self.now.ms + timeout_ms + self._random.randrange(0, timeout_ms)
 
     def may_start_early_election(self) -> bool:
-        """Counts an attempt to start an election before the fetch timeout has expired. Returns whether the attempt is
-        allowed.
+        """Counts an attempt to start an early election, and returns whether the attempt is allowed.
 
-        Only a few such attempts are allowed in each epoch.
+        An early election does not wait for the fetch timeout. Only a few attempts are allowed in each epoch.
         """
         epoch, tries = self._early_tries
         tries = tries + 1 if epoch == self.epoch else 1
@@ -523,8 +523,8 @@ class Quorum:
         split the vote, which costs a whole election timeout. So they start one after another, in the order of their
         ids.
 
-        Each voter gives the previous one just enough time to win. A longer delay would be wasted if the previous voter
-        is down.
+        Each voter gives the previous one just enough time to win. The delay is kept short because the previous voter
+        may be down.
         """
         own_id = self.config.node_id
         turn = sum(voter_id < own_id for voter_id in self.membership.voters.ids if voter_id != leader_id)

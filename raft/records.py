@@ -74,8 +74,8 @@ class ControlRecord(msgspec.Struct, frozen=True):
 def leader_change_records(leader: Leader, membership: Membership) -> list[ControlRecord]:
     """Returns the control records with which a new leader begins its epoch.
 
-    The first record is always LeaderChange. Under kraft.version 1, a KRaftVersionRecord and a VotersRecord follow in
-    two cases: if the log has no voter set yet, or if the leader's own entry in the voter set is out of date.
+    The first record is always LeaderChange. Under kraft.version 1, a KRaftVersionRecord and a VotersRecord follow if
+    the log has no voter set yet, or if the leader's own entry in the voter set is out of date.
     """
     records = [
         ControlRecord(

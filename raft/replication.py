@@ -3,7 +3,7 @@
 A Fetch carries the follower's durable end offset and last epoch. The leader responds with one of these:
 
 - records;
-- the point of divergence, where the follower truncates its log before it fetches again;
+- the offset at which the two logs diverge (the follower truncates its log there, and fetches again);
 - a snapshot to fetch instead.
 
 A fetch that finds nothing new stays pending until there are records, the high watermark advances, or it times out.
@@ -54,7 +54,7 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 FRESH_MS = 5_000
-"""Fetched records count as just written only if the previous fetch response is at most this old.
+"""If the previous fetch response is at most this old, a follower may assume that new records were written just now.
 
 Suppose that a follower was caught up after the previous response. The leader must have written any new records since
 then. So their timestamps are close to the leader's current time. The follower compares these timestamps with its own
@@ -270,10 +270,10 @@ def fetch_from_bootstrap(quorum: Quorum) -> float:
 
 
 def _send_fetch(quorum: Quorum, node: Node) -> float:
-    """Sends a Fetch request, and returns when to poll again.
+    """Sends a Fetch request, and returns the time at which to poll the Raft state machine again.
 
     The leader assumes that a voter has synced all records below its fetch offset. So a node that is a voter, or can
-    become one, sends nothing until its log is synced.
+    become one, sends no Fetch until its log is synced.
     """
     if quorum.must_sync_before_fetch and quorum.synced_offset < quorum.outline.end_offset:
         return INFINITY
@@ -326,7 +326,7 @@ def on_fetch_response(quorum: Quorum, event: ResponseArrived, response: FetchRes
 
 
 def _on_duplicate_id(quorum: Quorum, node: Node, epoch: int, error: ErrorCode) -> bool:
-    """Handles a fetch response in which the leader has this node's id. This node itself is not the leader.
+    """Handles a fetch response that names this node's id as the leader's id, although this node is not the leader.
 
     There are two possible causes, and Kafka exits for both:
 
@@ -577,8 +577,8 @@ def _install(quorum: Quorum, follower: Follower, snapshot_id: OffsetAndEpoch) ->
     """Replaces the log with a snapshot that has been fetched completely from the leader.
 
     From this call on, the Raft state machine regards the log as empty, with the snapshot's end offset as its start. The
-    files on disk are changed later, by the driver, which then also reads the voters from the snapshot. Until the voters
-    are known, this node neither fetches nor starts an election.
+    files on disk are changed later, by `RaftDriver`, which then also reads the voters from the snapshot. Until the
+    voters are known, this node neither fetches nor starts an election.
     """
     follower.fetching_snapshot = None
     outline = quorum.outline

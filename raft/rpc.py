@@ -1,7 +1,8 @@
 """Builds and validates KRaft messages. Each message names exactly one partition, `__cluster_metadata`-0.
 
-Requests are built at their newest version; the transport drops the fields that an older version lacks. Responses carry
-the leader's endpoint (KIP-853) only if the version has a field for the endpoint. Counterpart in Kafka: RaftUtil.
+Each request is built in the newest version of its API; the transport drops the fields that an older version lacks.
+Responses carry the leader's endpoint (KIP-853) only if the version has a field for the endpoint. Counterpart in Kafka:
+RaftUtil.
 """
 
 from __future__ import annotations
@@ -32,8 +33,8 @@ E = TypeVar("E")
 
 
 class Leadership(NamedTuple):
-    """The leader as a Raft response reports it: the leader's id (-1 if unknown), the epoch, and the leader's address on
-    the listener that received the request.
+    """What a Raft response says about the leader: the leader's id (-1 if unknown), the epoch, and the leader's address
+    on the listener that received the request.
     """
 
     leader_id: int
@@ -168,7 +169,7 @@ def end_quorum_epoch_response(error: ErrorCode, leadership: Leadership, version:
 def preferred_candidates(partition: EndQuorumEpochRequest.PartitionData) -> list[ReplicaKey]:
     """Returns the successors that a resigning leader proposes, in order of preference.
 
-    Version 0 of the request has no directory ids.
+    In version 0 of the request, the successors have no directory ids.
     """
     if partition.preferred_candidates:
         return [

@@ -1,12 +1,12 @@
 """Keeps a newly formatted standalone controller from taking over an existing quorum with the same cluster id.
 
 Suppose that a voter loses its disk, and is formatted with `--standalone` again. This controller now has an empty log
-and a new directory id, and elects itself. The other voters still send requests to its address. If they accepted it as
-their leader, they would truncate all metadata.
+and a new directory id, and elects itself. The other voters still send requests to its address. If they accepted the new
+controller as their leader, they would truncate all metadata.
 
-The newly formatted controller can recognize the requests of these voters, because they still name its old directory id.
-It rejects such requests without adopting the sender's epoch or revealing its own. This check needs no stored state,
-and so works across restarts.
+The newly formatted controller can recognize the requests of these voters, because the requests still name its old
+directory id. It rejects such requests without adopting the sender's epoch or revealing its own epoch. This check needs
+no stored state, and so works across restarts.
 """
 
 from __future__ import annotations

@@ -11,8 +11,8 @@ A snapshot is a log of its own, with offsets from 0 and the epoch that is in its
 3. A control batch with SNAPSHOT_FOOTER.
 
 A snapshot covers only records below the high watermark, so all of it is committed. The one exception is 0-0, the
-bootstrap snapshot, which formatting writes. That snapshot's records take effect only once a controller has appended
-them to the log.
+bootstrap snapshot, which is written when the node's disk is formatted. That snapshot's records take effect only once a
+controller has appended them to the log.
 
 Counterparts in Kafka: Snapshots, RecordsSnapshotWriter, RecordsSnapshotReader (KIP-630, KIP-853).
 """
@@ -247,7 +247,9 @@ def _header(snapshot_id: OffsetAndEpoch, records: Sequence[ControlRecord]) -> Sn
 
 
 class LoadedSnapshot:
-    """A snapshot in memory, which a listener replays at its own pace: `batches` decodes lazily."""
+    """A metadata snapshot in memory. `batches` decodes the records lazily, so a Raft listener can replay them at its
+    own pace.
+    """
 
     def __init__(self, snapshot_id: OffsetAndEpoch, content: Buffer) -> None:
         self.snapshot_id = snapshot_id

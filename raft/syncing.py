@@ -4,8 +4,8 @@ If no sync is running, an append starts one immediately, so an idle leader respo
 running, all appends that arrive meanwhile share the next sync, so a busy leader batches them without any timer. Kafka
 instead waits `append.linger.ms` (25) for more appends. Barnabas waits only if that setting is explicitly set above 0.
 
-An append does not start a sync if no request is waiting for its records. Those records become durable with the next
-sync, which starts after a few seconds at the latest. Counterpart in Kafka: BatchAccumulator.
+There is one exception: an append starts no sync if no request is waiting for its records. Those records become durable
+with the next sync, which starts after a few seconds at the latest. Counterpart in Kafka: BatchAccumulator.
 """
 
 from __future__ import annotations
@@ -41,7 +41,8 @@ class LogSyncer:
     ) -> None:
         """Creates a syncer for the log.
 
-        `on_synced` is called after each sync, and returns the offset below which the log is durable.
+        The syncer calls `on_synced` after each sync. That callback must return the offset below which the log is
+        durable.
         """
         self.truncations = 0
         """The number of times that the log has been truncated.

@@ -1,4 +1,4 @@
-"""Finds voters whose addresses have changed, through `controller.quorum.bootstrap.servers`.
+"""Uses `controller.quorum.bootstrap.servers` to find voters whose addresses have changed.
 
 Voters contact each other at the addresses in the metadata log, and only a leader can update those addresses. If most
 voters move at once, they cannot reach each other to elect that leader.
@@ -44,7 +44,7 @@ def is_undelivered_vote(request: Message, response: Message | None) -> bool:
 
 
 class VoterDiscovery:
-    """Learns and remembers the new addresses of voters that have moved. The driver sends the probe requests."""
+    """Learns and remembers the new addresses of voters that have moved. `driver.py` sends the probe requests."""
 
     def __init__(self, config: QuorumConfig, membership: Callable[[], Membership]) -> None:
         self._config = config

@@ -1,6 +1,6 @@
 """Chooses the next voter to add or remove, in a quorum that manages its own voters.
 
-The goal is one voter in a cluster of one or two nodes, and three voters in a larger cluster. Only the leader decides,
+A cluster of one or two nodes should have one voter, and a larger cluster should have three. Only the leader decides,
 one change at a time, so two nodes never fill the same vacancy. This module does no I/O. Apache Kafka has no
 counterpart: its `controller.quorum.auto.join.enable` makes every controller a voter.
 """
@@ -26,7 +26,7 @@ class VoterChange(NamedTuple):
 def next_change(voters: Mapping[ReplicaKey, float], ready: Collection[ReplicaKey]) -> VoterChange | None:
     """Returns the voter to add or remove next, or None if the voter set should stay as it is.
 
-    `voters` maps each voter to the milliseconds since that voter last contacted the leader. `ready` has the observers
+    `voters` maps each voter to the milliseconds since that voter last contacted the leader. `ready` lists the observers
     that could become voters.
     """
     ids = {key.id for key in voters}

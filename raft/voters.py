@@ -1,4 +1,4 @@
-"""Replica keys, endpoints, voter sets, and the history of the voter set along the log.
+"""Replica keys, endpoints, voter sets, and the history of the voter set in the metadata log.
 
 This module has only the data types; `membership.py` decides about changes.
 
@@ -32,7 +32,8 @@ class ReplicaKey(NamedTuple):
 
     @classmethod
     def of(cls, replica_id: int, directory_id: Uuid) -> ReplicaKey:
-        """Creates a key from wire values, where the zero id means an unknown directory."""
+        """Creates a key from the values in a protocol message. An all-zero `directory_id` means that the directory is
+        unknown."""
         return cls(replica_id, None if directory_id == ZERO_UUID else directory_id)
 
     @property
@@ -203,7 +204,7 @@ NO_VOTERS = VoterSet()
 
 
 class LogHistory(Generic[T]):
-    """The successive values of a setting, each with the log offset at which it was set.
+    """The successive values of the voter set or of kraft.version, each with the log offset at which it was set.
 
     When the log is truncated at its start or its end, this history is truncated in the same way.
     """
@@ -241,9 +242,9 @@ class LogHistory(Generic[T]):
         del self._offsets[index:], self._values[index:]
 
     def truncate_old(self, start_offset: int) -> None:
-        """Drops the values that were set before `start_offset`, except for the last of them.
+        """Drops the values that were set before `start_offset`, except for the newest of those values.
 
-        That value is the one in force at `start_offset`. It is needed again if all later values are removed by a
+        The kept value is the one in force at `start_offset`. It is needed again if all later values are removed by a
         truncation of the log's end.
         """
         index = max(0, bisect_left(self._offsets, start_offset) - 1)

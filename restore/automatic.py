@@ -44,7 +44,7 @@ def restore_before_start(
     node was restored. Returns False if there is no backup, so that the node begins a new cluster.
 
     Raises RestoreError if there is a backup that cannot be read or restored automatically. `configs` has the node's
-    configuration, followed by those of any further nodes from --processes.
+    configuration, followed by the configurations of any further nodes that --processes starts.
     """
     config, chain = configs[0], Chain(store)
     try:

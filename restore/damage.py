@@ -43,7 +43,7 @@ class Loss(msgspec.Struct, frozen=True, order=True):
 
 
 class Losses:
-    """Collects the offsets that a restore loses, and decides whether damage is skipped or makes the restore fail."""
+    """Collects the offsets that a restore loses, and decides whether the restore skips damaged data or fails."""
 
     def __init__(self, *, skips_damage: bool, known: Iterable[Loss] = ()) -> None:
         self.skips_damage = skips_damage
@@ -52,7 +52,8 @@ class Losses:
             self.add(loss)
 
     def report(self, name: TopicPartition, damage: Damage, start_offset: int = 0) -> None:
-        """Records damaged offsets as lost, or raises DamagedLogError if this restore is not allowed to skip damage.
+        """Marks the offsets of `damage` as lost, or raises DamagedLogError if this restore is not allowed to skip
+        damage.
 
         Offsets below `start_offset` are ignored.
         """
@@ -97,8 +98,8 @@ def checked_range(expected: Range, data: memoryview) -> RangeContent:
     """Checks a range of batches that was downloaded from the backup. Returns the intact batches, and the offsets that
     are lost to damage.
 
-    The range has a checksum, but that was computed at the upload. It does not reveal batches that were already damaged
-    in the log, so each batch is checked as well.
+    The range has a checksum, but the checksum was computed during the upload. It cannot reveal batches that were
+    damaged before the upload, so each batch is checked as well.
     """
     try:
         check_range(expected, data)
@@ -119,8 +120,8 @@ def _check_batches(expected: Range, data: memoryview) -> None:
 
 
 def salvage(expected: Range, data: bytes, reason: str, holes: Sequence[range] = ()) -> RangeContent:
-    """Recovers what it can from a damaged range of batches in the backup. Returns the batches that can be trusted, and
-    the lost offsets.
+    """Recovers as much as possible from a damaged range of batches in the backup. Returns the batches that can be
+    trusted, and the lost offsets.
 
     A batch that touches a byte range in `holes` is dropped, whatever its checksum says.
     """
@@ -178,7 +179,7 @@ def intact_batches(
     """Reads the batches of the offset range `offsets` from `reader`. Yields each intact batch, and a `Damage` for each
     range of lost offsets, in offset order.
 
-    `last_epoch` is the leader epoch of the last offset in `offsets`, or -1.
+    `last_epoch` is the leader epoch of the last offset in `offsets`, or -1 if that epoch is unknown.
     """
     for found in BatchChain(reader, size, offsets.start, offsets.stop).with_holes(last_epoch):
         yield Damage(found.start_offset, found.end_offset, found.problem) if isinstance(found, Defect) else found

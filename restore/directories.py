@@ -2,7 +2,7 @@
 
 A restore writes a node's directories in this order:
 
-    restore-in-progress        the plan, and how far the download is; a node does not start while it exists
+    restore-in-progress        the plan and the download's progress; prevents the node from starting
     the partitions' folders
     the offset checkpoints and .kafka_cleanshutdown
     __cluster_metadata-0/      on a controller: a snapshot of the restored metadata, and the quorum state
@@ -55,15 +55,16 @@ class Progress(msgspec.Struct, frozen=True):
     attempt: str
     """A random id for this restore attempt.
 
-    If the same node is restored into several sets of directories, each set gets a different id.
+    If the same node is restored twice, into different directories, the two attempts have different ids.
     """
     layout: str
-    """A digest of the download's layout, which says where in the files each byte goes.
+    """A digest of the download's layout. The layout assigns each downloaded byte to a position in a file.
 
     The layout depends on the node's settings. An interrupted download can be continued only with the same layout.
     """
     reads_done: int = 0
-    """How many of the planned read requests to the object store are complete, with their data written and synced.
+    """How many of the planned read requests to the object store are complete. A request is complete once its data is
+    synced to the local disk.
 
     A resumed download skips that many requests.
     """
@@ -75,8 +76,8 @@ class Progress(msgspec.Struct, frozen=True):
     """
     losses: tuple[Loss, ...] = ()
     holes: dict[str, list[Hole]] = {}
-    """The byte ranges that were left empty in the downloaded files, because their batches are damaged in the backup.
-    The key is the path of the downloaded file.
+    """The byte ranges that were left empty in the downloaded files, because the batches that belong there are damaged
+    in the backup. The key is the path of the downloaded file.
     """
 
 

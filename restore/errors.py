@@ -12,7 +12,7 @@ class OriginalMayRunError(RestoreError):
 
 
 class DamagedLogError(RestoreError):
-    """Batches of a log are damaged or missing, in the backup or after their download."""
+    """A log has damaged or missing batches, either in the backup or in the downloaded copy."""
 
 
 class PointExpiredError(RestoreError):

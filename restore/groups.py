@@ -3,8 +3,8 @@ lower any committed offset that lies beyond the end of its restored log.
 
 A consumer may outlive the original cluster, and may have read records that the backup lacks. Its position is then
 beyond the end of the restored log, and it would commit that position. Removing the consumer from its group forces it to
-join again, and to continue from the restored offsets. Group epochs are also raised by a large step. An old member's
-delayed request then cannot match a new epoch.
+join again, and to continue from the restored offsets. The records also raise each group's epoch by `EPOCH_GAP`, so that
+an old member's delayed request cannot match a new epoch.
 
 Committed offsets need lowering only if the backup is incomplete at the restored point in time. A partition that had no
 leader at that time is restored to an earlier state. `__consumer_offsets` can then have commits for records that the
@@ -146,7 +146,7 @@ def lowered_share_states(
 
 
 def _committed(batches: Iterable[RecordBatch], types: frozenset[int]) -> Iterator[tuple[bytes, Record]]:
-    """Yields the committed records of the given key types, with their keys, in the order in which they take effect.
+    """Yields (key, record) for the committed records of the given key types, in the order that they take effect.
 
     A transactional record takes effect at its commit marker. If a non-transactional record with the same key arrives
     before that marker, the transactional record is dropped, as a coordinator would do.

@@ -1,4 +1,6 @@
-"""Finds the topics that were deleted between backup points, to help the operator choose a point to restore."""
+"""Finds the topics that were deleted between a backup's points in time. This helps the operator choose which point to
+restore.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +17,8 @@ from storage.backup.points import PointHeader
 def points_with_deleted_topics(
     chain: Chain, numbers: range, oldest: int, on_damage: Callable[[str], None], map_function: MapFunction = map
 ) -> Iterator[tuple[PointHeader, list[str] | None]]:
-    """Yields each backup point with the names of the topics that were deleted since the previous point.
+    """Yields (header, deleted topics) for each backup point. The list names the topics that were deleted since the
+    previous point.
 
     A deleted topic is listed even if a new topic has taken its name. The list is None if the cluster metadata is
     unreadable in this point or in the previous one. If a point's header is unreadable, the point is skipped, and the

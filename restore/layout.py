@@ -20,12 +20,12 @@ T = TypeVar("T")
 
 READ_BYTES_MAX: Final = 8 << 20
 SKIPPED_BYTES_MAX: Final = 256 << 10
-"""The most unneeded bytes that one read request to the object store may include between two needed byte ranges.
+"""The maximum gap, in bytes, between two needed byte ranges that share one read request to the object store.
 
-Reading these bytes is cheaper than making another request.
+Reading the unneeded bytes in the gap is cheaper than making another request.
 """
 _SPAN_MAX: Final = RELATIVE_OFFSET_MAX // 2
-"""The most offsets that one restored segment may span.
+"""The maximum number of offsets that one restored segment may span.
 
 This is half of what an offset index can address. The index counts from the segment's base offset, which may lie before
 the first record, so some margin is needed.
@@ -42,8 +42,8 @@ class SegmentLayout(NamedTuple):
     is_trimmed: bool = False
     """Whether the restore must drop any downloaded batches that end before `base_offset`.
 
-    This is needed only for the first local segment of a tiered log. That segment must begin exactly where tiered
-    storage ends. For example, tiered storage ends at offset 100, but the backup has offsets 80-150 as one range of
+    This is needed only for the first local segment of a tiered log. That segment must begin exactly where the tiered
+    records end. For example, the tiered records end at offset 100, but the backup has offsets 80-150 as one range of
     batches. The range then gets a segment of its own, with base offset 100 and this flag set.
     """
 
@@ -62,7 +62,7 @@ class LogLayout(NamedTuple):
 class Read(NamedTuple, Generic[T]):
     """One read request to the object store. It covers one or more backed-up ranges of batches in the same object.
 
-    `ranges` pairs each range with a value from the caller, which identifies the destination of the range's bytes.
+    `ranges` pairs each range with a value from the caller. That value identifies the destination of the range's bytes.
     """
 
     key: str
@@ -72,7 +72,7 @@ class Read(NamedTuple, Generic[T]):
 
 
 def lay_out(name: TopicIdPartition, backup: PartitionBackup, segment_bytes: int, tiered_end: int = 0) -> LogLayout:
-    """Divides a partition's backed-up ranges of batches into segments of about `segment_bytes`.
+    """Plans a restored partition's segments, each of about `segment_bytes`, from the ranges of batches in the backup.
 
     `tiered_end` is the offset at which the log's records in tiered storage end. If `tiered_end` is not 0, the first
     segment begins exactly there.

@@ -1,9 +1,9 @@
 """Turns the downloaded segments of a partition into a complete log.
 
 The backup contains only batches. Log recovery checks the batches, and builds the indexes, leader epochs and producer
-state. Records that the restore itself adds, such as transaction markers, go into a separate segment in the new leader
-epoch. The whole process can be repeated after a crash, because it begins by removing everything but the downloaded
-segments.
+state. Records that the restore itself adds, such as transaction markers, go into a separate segment, and have a new
+leader epoch. The whole process can be repeated after a crash, because it begins by removing everything but the
+downloaded segments.
 """
 
 from __future__ import annotations
@@ -175,8 +175,8 @@ def _reset_sequences(log: Log) -> None:
     """Removes the idempotent producers from a restored log's producer state.
 
     A producer that is still running may have sent more batches after the backup point. The restored log lacks those
-    batches, so the producer's next batch seems to skip sequence numbers. A broker would reject that batch as out of
-    order, but accepts any sequence number from a producer that it does not know.
+    batches, so the producer's next batch seems to skip sequence numbers. A broker that knows the producer would reject
+    that batch as out of order. From an unknown producer, a broker accepts any sequence number.
 
     A replica that copies or replays the log learns of these producers again. `Replica.become_leader` therefore repeats
     the removal.
@@ -190,8 +190,9 @@ def _reset_sequences(log: Log) -> None:
 def _closing_records(log: Log, plan: RestorePlan, stale_ends: Mapping[TopicIdPartition, int]) -> list[_ClosingRecord]:
     """Returns the records that the restore appends to the log of an internal topic.
 
-    The records delete the transactional ids, empty the groups, and reserve schema ids. Otherwise, clients that have
-    outlived the original cluster could continue with their old state.
+    These records delete the transactional ids, remove all group members, and reserve schema ids. Without them, clients
+    that have outlived the original cluster could continue with their old state. Other records lower any group offsets
+    that lie beyond `stale_ends`.
     """
     topic = log.topic_partition.topic
     if topic == TRANSACTION_STATE_TOPIC:

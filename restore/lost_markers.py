@@ -2,8 +2,8 @@
 
 Suppose that a producer aborts transaction A and then commits transaction B, and that A's abort marker is lost. A and B
 now look like one committed transaction, so A's aborted records become visible. To prevent that, the restore finds the
-producers that have an open transaction where the lost offsets begin. It turns the next marker of each such producer
-into an abort marker.
+producers whose transaction is still open at the first lost offset. The restore turns the next marker of each such
+producer into an abort marker.
 """
 
 from __future__ import annotations

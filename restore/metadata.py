@@ -52,7 +52,7 @@ def restored_image(
 ) -> MetadataImage:
     """Returns the restored cluster's metadata, given the backup point's metadata in `image`.
 
-    `preset_directories` has node ids. For these nodes, the operator has chosen the directory id.
+    `preset_directories` lists the nodes whose directory id the operator has chosen.
     """
 
     def directory_of(broker_id: int) -> Uuid:
@@ -101,8 +101,8 @@ def _with_schemas_topics(image: MetadataImage, plan: RestorePlan) -> MetadataIma
     """Returns the metadata with an empty topic added for each schema registry topic that the backup point lacks.
 
     A registry may have created its topic after the backup point. Clients may still cache schema ids from that registry,
-    so these ids must not be assigned again. The restore therefore writes the highest used ids to the topic, and needs
-    the topic to exist.
+    so these ids must not be assigned again. The restore therefore writes a record with the highest used ids, and needs
+    the registry's topic for that record.
     """
     topics, configs = dict(image.topics.by_name), dict(image.configs.resources)
     for name in sorted(plan.highest_schema_ids.keys() - topics.keys()):
@@ -115,7 +115,7 @@ def _with_schemas_topics(image: MetadataImage, plan: RestorePlan) -> MetadataIma
 def _registration(broker_id: int, plan: RestorePlan, directory: Uuid) -> BrokerRegistration:
     """Returns the registration of a restored broker, which starts out fenced.
 
-    The registration has no listeners, which tells the controller that it was written by a restore
+    The registration has no listeners. That is how the controller recognizes a registration written by a restore
     (`broker/controller/brokers.py`). When the broker starts, the controller compares the broker's directory id with
     `directory`. If the ids differ, the broker was formatted instead of restored. Its logs are then empty, so it must
     not become a leader.
@@ -211,8 +211,8 @@ def _without_retention(values: Mapping[str, str]) -> dict[str, str]:
     keeps all its records.
 
     Uploads to tiered storage are turned off too, because the copy shares its tiered segments with the original cluster.
-    Ordinary topic settings are used for this, so the shared segments are safe even if someone runs Apache Kafka on the
-    copy.
+    Both changes use standard Kafka topic settings, so the shared segments are safe even if someone runs Apache Kafka on
+    the copy.
     """
     kept = {name: value for name, value in values.items() if not name.startswith("local.retention.")}
     if _is_tiered(values):

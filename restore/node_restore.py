@@ -34,8 +34,8 @@ from storage.range_checksums import RangeChecksum, checksum_range
 from storage.rewrite import bring_to_disk
 
 SYNC_BYTES: Final = 1 << 30
-"""How many bytes a restore downloads between two syncs. After an interruption, at most about this many bytes are
-downloaded again.
+"""How many bytes a restore downloads between two syncs. This is also roughly the most that must be downloaded again
+after an interruption.
 """
 
 
@@ -46,8 +46,8 @@ class _Destination(NamedTuple):
     trim_offset: int | None
     name: TopicPartition
     start_offset: int
-    """The first offset that the restored log takes from the backup. Damage below this offset does not count as a
-    loss.
+    """The first offset that the restored log takes from the backup. Damaged batches below this offset are not reported
+    as lost.
     """
 
 
@@ -144,8 +144,8 @@ class NodeRestore:
     def claim_directories(self, locks: ExitStack, interrupted: Progress | None) -> None:
         """Locks the node's directories for the restore, and checks that they can be used.
 
-        `interrupted` is the progress of an earlier attempt, or None if there was none. The caller has read it before
-        the directories were locked, so another restore may have written to them since. This method therefore reads the
+        `interrupted` is the progress of an earlier attempt, or None if there was none. The caller read that progress
+        without a lock, so another restore may have written to the directories since. This method therefore reads the
         progress again, and raises RestoreError if it has changed.
 
         If there was no earlier attempt, the method also checks that there is enough disk space.
@@ -163,7 +163,7 @@ class NodeRestore:
         The directories may hold an interrupted attempt to restore. Its download is resumed if all of these are true:
 
         - Both attempts have the same plan.
-        - Both attempts assign the same bytes to the same files.
+        - Both attempts write each part of the backup to the same place in the same local file.
         - If the interrupted attempt has skipped damaged records, the new attempt is allowed to skip damage too.
 
         Otherwise the files of the interrupted attempt are removed, and the download starts over.
@@ -240,7 +240,7 @@ class NodeRestore:
                 unsynced, unsynced_bytes = {}, 0
 
     def _write(self, content: RangeContent, destination: _Destination) -> Buffer:
-        """Writes the intact batches of a backed-up range to their place in the local file, and returns the bytes
+        """Writes the intact batches of a backed-up range to `destination` in a local file. Returns the data that was
         written.
 
         Any damage in the range is reported to `losses`.
@@ -285,8 +285,7 @@ class NodeRestore:
                 self.node.write_checkpoints(path, logs, self._plan)
 
     def changed_partitions(self) -> set[PartitionKey]:
-        """Returns the partitions that lost offsets to damage during the restore, so that their logs differ from the
-        backup."""
+        """Returns the partitions whose restored logs lack some offsets, because the backup was damaged there."""
         names = (log.layout.name for log in self._logs)
         return {(each.topic_id, each.partition) for each in names if self.losses.missing_offsets(each.topic_partition)}
 

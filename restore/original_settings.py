@@ -1,4 +1,4 @@
-"""Finds the settings of the original cluster that a restored node lacks.
+"""Finds out which of the original cluster's settings are missing on a restored node.
 
 The backup contains the settings of the original nodes. But `barnabas restore` does not write a server.properties file,
 so the restored node may be configured differently.
@@ -22,12 +22,13 @@ class LackingSettings(NamedTuple):
     each setting's name to a value that is as safe as the original.
     """
     for_start: dict[str, str]
-    """The entries of `safer` that `barnabas restore` prints as `--override` options in the node's start command.
+    """The entries of `safer` to pass to the node as `--override` options. `barnabas restore` includes them in the start
+    command that it prints.
 
     An entry is left out if the user has set that setting in this node's configuration.
     """
     others: list[str]
-    """The settings that the original cluster had but this node lacks, each as KEY=VALUE. For a secret, only KEY is
+    """The original cluster's settings that are missing on this node, each as KEY=VALUE. For a secret, only KEY is
     given.
 
     Retention and durability settings are not included, because the field `safer` covers them.

@@ -47,7 +47,7 @@ class RestorePlan(msgspec.Struct, frozen=True, kw_only=True):
     """The number of the backup point that is restored."""
     point_time_ms: int
     at_ms: int | None = None
-    """The time that the operator gave with `--at` to choose the point, if any."""
+    """The time that the operator gave with `--at` to choose the backup point, if any."""
     at_text: str = ""
     time_ms: int
     brokers: tuple[int, ...]
@@ -70,7 +70,7 @@ class RestorePlan(msgspec.Struct, frozen=True, kw_only=True):
     """Whether the restored logs forget their idempotent producers, so that any sequence number is accepted from them.
 
     A producer may have written batches after the backup point, and may still be running. The restored log lacks those
-    batches, so the producer's next batch would be rejected as out of order.
+    batches, so it would otherwise reject the producer's next batch as out of order.
     """
 
     @property
@@ -79,8 +79,8 @@ class RestorePlan(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def broker_epoch(self) -> int:
-        """The broker epoch that the restore gives to all brokers. Their directories look as if the brokers had stopped
-        cleanly in this epoch.
+        """The broker epoch that the restore gives to all brokers. The restored log directories look as if each broker
+        had stopped cleanly in this epoch.
         """
         return self.metadata_offset - 1
 

@@ -1,8 +1,9 @@
 """Chooses the backup point to restore, decides whether the restore may take over the backup, and creates or finds the
 restore's plan.
 
-A restore that replaces the original cluster takes over its backup, so the original must have stopped. Only a clean stop
-that is recorded in the backup proves that. A lack of new points proves nothing, because an idle cluster writes none.
+A restore that replaces the original cluster takes over that cluster's backup, so the original cluster must have
+stopped. The only proof is a clean stop that is recorded in the backup. A lack of new points proves nothing, because an
+idle cluster writes none.
 
 The first node to be restored takes over the backup by writing the next backup point. That point begins a new
 *generation* (the points written by one cluster), so the original cluster can no longer write to the backup. The point
@@ -63,8 +64,8 @@ class RestoreOptions(NamedTuple):
     at_text: str = ""
     """The `--at` argument as it was typed.
 
-    The text is used to recognize a repeated command, which may continue the existing restore plan. `at_ms` cannot show
-    that, because a relative time, such as an hour ago, gives a different value in each run.
+    The text is used to recognize a repeated command, which may continue the existing restore plan. `at_ms` is
+    unsuitable for that, because a relative time, such as an hour ago, gives a different value in each run.
     """
     point: int | None = None
     """The number of the backup point to restore. This is the only way to select an incomplete point, in which some
@@ -103,7 +104,7 @@ class Planner:
         *,
         latest: PointHeader | None = None,
     ) -> None:
-        """Finds the newest backup point, and reads the plan of any earlier restore from the backup.
+        """Finds the newest backup point, and reads any plan that an earlier restore has stored in the backup.
 
         `configs` has the configuration of each node that this command restores.
         """
@@ -118,7 +119,7 @@ class Planner:
         self._latest = latest
         self._opened_numbers: list[int] = []
         self.losses = Losses(skips_damage=options.skips_damage)
-        """The damaged offsets that were found while the restore plan was made.
+        """The damage that the planner has found in the backup while making the restore plan.
 
         To make the plan, the planner reads `__transaction_state` and the schema registry's topics from the backup.
         """
@@ -136,8 +137,8 @@ class Planner:
     def check_not_expired(self) -> None:
         """Raises PointExpiredError if a backup point has expired since this planner opened it.
 
-        The original cluster may still be running, and deletes the objects of expired points. So call this before
-        reporting a missing object as damage.
+        The original cluster may still be running. In that case, it deletes the objects of expired points. So call this
+        method before reporting a missing object as damage.
         """
         number = min(self._opened_numbers, default=None)
         with suppress(StoreError, BackupFormatError):  # The caller's own error then stands.
@@ -152,7 +153,7 @@ class Planner:
     ) -> tuple[RestorePlan, BackupPoint, bool]:
         """Returns the restore's plan, its backup point, and whether the plan is new.
 
-        `interrupted` are the plans that interrupted restores left in the directories.
+        `interrupted` lists the plans that unfinished restores left in the nodes' directories.
         """
         plan = self._plan_to_continue(next(iter(interrupted), None))
         if plan is not None and (number := self._source_of(plan)) is not None:
@@ -167,8 +168,8 @@ class Planner:
         may have deleted that point as expired. In that case, the result is the number of a copy of the point. The copy
         was appended to the backup when the first node was restored.
 
-        The copy outlasts the restore. It can expire only after the cluster has written a newer point with current data
-        for all partitions. The cluster cannot write such a point until every partition is restored.
+        The copy cannot expire during the restore. It can expire only after the cluster has written a newer point with
+        current data for all partitions. The cluster cannot write such a point until every partition is restored.
         """
         latest = self._latest
         if plan.point >= latest.oldest:
@@ -270,8 +271,8 @@ class Planner:
     ) -> tuple[tuple[PreparedCommit, ...], dict[str, dict[str, int]]]:
         """Reads the transaction states and schemas that are needed to make a restore plan.
 
-        Returns the transactions that the restore must commit, and the highest schema ids by registry topic and schema
-        context.
+        Returns the transactions that the restore must commit, and the highest schema ids. The ids are keyed by the
+        schema registry's topic, and then by schema context.
         """
         commits = prepared_commits(point.records(TRANSACTION_STATE_TOPIC, losses), losses)
         return commits, self._highest_schema_ids(point, losses)
@@ -397,7 +398,7 @@ class Planner:
     def record_completion(self, plan: RestorePlan, node_id: int, attempt: str) -> None:
         """Records in the backup that a node's restore is complete.
 
-        `attempt` is the random id of the restore attempt, which identifies the directories into which the node was
+        `attempt` is the random id of the restore attempt. The id identifies the directories into which the node was
         restored.
         """
         self._latest_of(plan)
@@ -419,7 +420,7 @@ class Planner:
 def current_plan(chain: Chain, latest: PointHeader) -> RestorePlan | None:
     """Returns the plan of the last restore that took over this backup.
 
-    Returns None if the backup is written by a cluster that was not created by a restore. Raises BackupFormatError.
+    Returns None unless the cluster that writes the backup came from a restore. Raises BackupFormatError.
     """
     if latest.generation_start == FIRST_NUMBER:
         return None  # No restore writes the first point, which may have expired and need not be readable.

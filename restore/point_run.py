@@ -22,10 +22,10 @@ from storage.backup.state import BackupState, replay
 T = TypeVar("T")
 
 DECODED_BYTES_MAX: Final = 1 << 20
-"""The size limit for one round of decoding, in encoded bytes.
+"""The encoded size in bytes at which a set of partitions is large enough to be decoded.
 
-A backup point's partitions are decoded a few at a time. A single partition is always decoded whole, even if it exceeds
-this limit.
+To save memory, a backup point's partitions are decoded a few at a time. A single partition is always decoded whole,
+even if it exceeds this size.
 """
 
 
@@ -77,10 +77,10 @@ class EncodedPoint:
 
 
 class PointRun:
-    """A full backup point and the incremental points after it, which together give the backup's state at the last of
-    these points.
+    """A full backup point and the incremental points after it. Together they give the backup's state as of the last
+    point.
 
-    Its methods raise BackupFormatError if the points do not fit together.
+    The methods of this class raise BackupFormatError if the points do not fit together.
     """
 
     def __init__(self, points: Sequence[EncodedPoint]) -> None:

@@ -1,6 +1,4 @@
-"""The file system implementation through which a restore writes. It keeps other users out of the folders that it
-creates.
-"""
+"""File access for a restore. New folders are created without access for other Unix users."""
 
 from __future__ import annotations
 

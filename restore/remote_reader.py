@@ -19,7 +19,7 @@ _BLOCKS_KEPT: Final = 2
 
 
 class RemoteSegmentReader:
-    """Reads a remote segment by position, downloading ahead of sequential reads.
+    """Reads a remote segment at any byte position. For sequential reads, it downloads blocks in advance.
 
     A block that is missing or cannot be decoded reads as zeros, and sets `problem`. Reads raise StoreError if the store
     itself fails.

@@ -2,7 +2,8 @@
 
 1. Check that the directories are empty, or hold only the files of an interrupted restore (directories.py).
 2. Find the plan that other nodes or an earlier attempt have made, or make one (planning.py).
-3. Check that the nodes can be restored. Only then does a replacement cluster become the owner of the backup.
+3. Check that the nodes can be restored. If the restored cluster replaces the original, it becomes the owner of the
+   backup only after this check.
 4. Download the segments, and build the logs (node_restore.py, logs.py).
 5. Record the completion in the backup, and format the directories with the new metadata (metadata.py).
 """

@@ -26,7 +26,7 @@ def raised_ids(records: Iterable[Record], earlier: Mapping[str, int]) -> dict[st
     - `earlier` is this function's result from the previous restore.
 
     `earlier` is normally redundant, because the previous restore also wrote these ids to the registry's topic. But the
-    cluster may have been lost again before its next backup of that topic.
+    restored cluster may itself have been lost before it could back up that topic.
     """
     state = State(Config())
     for record in records:

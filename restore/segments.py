@@ -1,8 +1,8 @@
 """Turns the downloaded files of a partition into segments. Every step can be repeated after a crash.
 
 The download divides a log into files by size alone. But retention deletes only whole segments. So a file that spans
-more than `segment.ms` is split again here, wherever a broker would have rolled a new segment. Each range of lost
-offsets becomes a segment with one empty batch, so that consumers and followers can move past the gap.
+more than `segment.ms` is split further by this module, wherever a broker would have rolled a new segment. Each range of
+lost offsets becomes a segment with one empty batch, so that consumers and followers can move past the gap.
 """
 
 from __future__ import annotations
@@ -21,10 +21,10 @@ from storage.segment import LOG, file_name
 _DOWNLOAD: Final = ".download"
 _COPY_BYTES: Final = 1 << 20
 _SEGMENTS_PER_RETENTION_MAX: Final = 1000
-"""Limits how finely a restore splits a log by time: into at most this many segments per `retention.ms`.
+"""The maximum number of segments per `retention.ms` when a restore splits a log by time.
 
-A restore splits a log into segments by `segment.ms`. If `segment.ms` is tiny, that gives a huge number of segments. The
-original log may have had far fewer, because compaction merges small segments.
+A restore normally starts a new segment every `segment.ms`. Without this limit, a tiny `segment.ms` would give a huge
+number of segments. The original log may have had far fewer, because compaction merges small segments.
 """
 
 
@@ -61,10 +61,11 @@ def write_segments(
     missing: Sequence[range],
     epochs: EpochBounds,
 ) -> None:
-    """Divides a partition's downloaded files into segments, and removes the other files of an earlier attempt.
+    """Divides a partition's downloaded files into segments, and removes files left over from an earlier restore
+    attempt.
 
-    `holes` maps each downloaded file's path to its empty byte ranges, which are caused by damage. Raises ApiError for a
-    damaged file.
+    `holes` maps each downloaded file's path to the byte ranges that stayed empty because of damage in the backup.
+    Raises ApiError for a damaged file.
     """
     span_ms = UNLIMITED
     if config.deletes_old_segments:
@@ -152,7 +153,7 @@ def fill_missing_offsets(files: Files, directory: str, missing: Sequence[range],
     """Writes one segment for each range of lost offsets, and returns the total bytes written.
 
     Each segment holds a single empty batch. That batch gets the timestamp of the next batch in the log, so that
-    retention deletes both together.
+    retention deletes the two batches together.
     """
     size = 0
     paths = segment_paths(files, directory) if missing else {}

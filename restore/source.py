@@ -38,8 +38,9 @@ class BackupPoint:
     ) -> None:
         """Opens the backup point `number`.
 
-        An incremental point cannot be read by itself. So this reads all points from the most recent full point up to
-        `number`. If the caller has already read these points, it passes them as `run`.
+        An incremental point cannot be read by itself. So this finds the last full point at or before `number`, and
+        reads all points from there up to `number`. If the caller has already read these points, it passes them as
+        `run`.
         """
         self._store = store
         self.map = map_function

@@ -1,4 +1,6 @@
-"""Adds concurrency and retries to the object store requests of command-line tools. The simulator uses neither."""
+"""Adds concurrency and retries to the object store requests of command-line tools. Simulation tests use neither
+feature.
+"""
 
 from __future__ import annotations
 

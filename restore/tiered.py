@@ -8,8 +8,8 @@ A fork (an independent copy of the cluster) must not depend on remote segments, 
 them. So restoring a fork downloads the segments, and the fork's topics are no longer tiered.
 
 A cluster keeps a remote segment for as long as a backup point needs the segment. At first, the cluster only marks the
-segment for deletion. The segment is deleted once the oldest backup point is newer than the mark. Three kinds of event
-make the times of backup points unreliable for this purpose:
+segment for deletion. The segment is deleted once all backup points from before the marking have expired. Three kinds of
+event make the times of backup points unreliable for this purpose:
 
 - An earlier point is restored.
 - A restore is undone.
@@ -66,7 +66,7 @@ class TieredAccess(NamedTuple):
     """What a restore needs to open the original cluster's tiered storage: a node's configuration, a file system, and a
     function that opens an object store.
 
-    They are used only if the backup point refers to remote segments.
+    All three are used only if the backup point refers to remote segments.
     """
 
     config: NodeConfig
@@ -86,7 +86,7 @@ class TieredPart(NamedTuple):
     seed_files: dict[str, bytes]
     """The contents of the producer snapshot and the leader epoch checkpoint, by file name.
 
-    The restored log needs these files, because its local segments begin only at `end_offset`.
+    The restored log needs these files, because it has no local records before `end_offset` to rebuild them from.
     """
     downloads: list[RemoteRange]
     open_transactions: dict[int, int]
@@ -94,7 +94,8 @@ class TieredPart(NamedTuple):
     offset.
     """
     log_start_offset: int = 0
-    """The start offset of the restored log if the log's oldest remote segments are lost, and otherwise 0."""
+    """Normally 0. If the backup of `__remote_log_metadata` is damaged, the oldest remote segments may be unknown. This
+    is then the first offset that a known segment provides, and the restored log starts there."""
 
     @property
     def download_size(self) -> int:
@@ -256,8 +257,8 @@ class TieredSource:
 def _ranges(
     name: TopicIdPartition, remote: RemotePartition, offset: int, lineage: Lineage, losses: Losses
 ) -> list[RemoteRange]:
-    """Returns the ranges of remote segments that hold a partition's log from `offset` on. Offsets that no segment
-    covers are reported to `losses`."""
+    """Finds the remote segments that hold a partition's log from `offset` on, and returns the range to use from each.
+    Offsets that no segment covers are reported to `losses`."""
     ranges = []
     while offset < lineage.end_offset:
         segment = remote.find(offset, lineage)

@@ -4,14 +4,14 @@ Two things are checked:
 
 - Every retained backup point must be consistent with the previous one. The objects that it names must exist and have
   the recorded sizes.
-- The chosen point, or every point, is read with the same code as in a restore. This covers the backed-up batches and
+- One chosen point, or every point, is read with the same code as in a restore. This covers the backed-up batches and
   the segments in tiered storage. It also covers the transaction states and schemas, which are needed to plan a restore.
 
 A running cluster may expire points during the check. That is not reported as damage. If the chosen point (by default
 the newest) expires, `verify` raises PointExpiredError, and the command starts over, at most twice.
 
-To limit memory, the check loads only one full point and its incremental points at a time. In a simulated backup with
-720 points and 385,000 ranges of batches, planning the read requests took 215 MB.
+To limit memory use, the check loads only one full point and its incremental points at a time. In a simulated backup
+with 720 points and 385,000 ranges of batches, planning the read requests took 215 MB.
 """
 
 from __future__ import annotations

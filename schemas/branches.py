@@ -46,9 +46,9 @@ def remove_branch_names(type_: FieldType, value: Any) -> Any:
 def find_changed_branch(writer: FieldType, target: FieldType) -> tuple[str, str] | None:
     """Checks whether converting values from the schema `writer` to `target` could pick the wrong union branch.
 
-    The conversion goes through JSON, and the encoder picks among a union's record types by their field names. Suppose
-    that `Cat` has gained a field in `target`. An old `Cat` value may then fit `Dog` better, and this function returns
-    `("Cat", "Dog")`. Returns None if there is no such risk.
+    The conversion goes through JSON, and the encoder uses a value's field names to pick one of a union's record types.
+    Suppose that `Cat` has gained a field in `target`. An old `Cat` value may then fit `Dog` better, and this function
+    returns `("Cat", "Dog")`. Returns None if there is no such risk.
     """
     written = {each.label: each.members.keys() for each in _walk(writer) if each.kind is Kind.RECORD}
     for union in find_unions(target):

@@ -1,4 +1,4 @@
-"""The package's errors. Each message is one sentence for the user."""
+"""The exceptions of the `schemas` package. Each error message is one sentence, written for the user."""
 
 from __future__ import annotations
 
@@ -45,8 +45,8 @@ class NotJsonError(InvalidValueError):
 class MismatchError(Exception):
     """Raised when part of a value does not match its schema.
 
-    A union catches this error, and tries its next branch. An error that reaches the top of the value is converted to an
-    InvalidValueError.
+    The code for a union type catches this error, and tries the union's next branch. An error that reaches the top of
+    the value is converted to an InvalidValueError.
 
     On the way up, each level adds its field name or index to the error's path. The message is built only at the end. So
     nothing has to track the path while a valid value is encoded.
@@ -77,7 +77,7 @@ def describe_conflict(name: str) -> str:
 
 
 def shown(value: object) -> str:
-    """Formats user input for a message: shortened, quoted, and without control characters."""
+    """Formats user input for an error message: shortened, quoted, and without control characters."""
     if value is None or isinstance(value, bool):
         return {None: "null", True: "true", False: "false"}[value]
     if isinstance(value, int) and value.bit_length() > 256:

@@ -45,12 +45,12 @@ FRACTIONS = frozenset({Kind.FLOAT, Kind.DOUBLE, Kind.NUMBER, Kind.DECIMAL})
 TIMES = frozenset({Kind.DATE, Kind.TIME, Kind.TIMESTAMP, Kind.LOCAL_TIMESTAMP})
 CONTAINERS = frozenset({Kind.RECORD, Kind.ARRAY, Kind.MAP})
 ELEMENT = ""
-"""The key in `FieldType.members` under which an array or a map has its element type."""
+"""The key under which `FieldType.members` stores the element type of an array or a map."""
 
 
 @dataclass(frozen=True)
 class FieldType:
-    """The type of a value as `Schema.decode` returns it.
+    """The type of a value in the JSON that `Schema.decode` returns.
 
     A union of null and one other type is represented as that other type, with `is_nullable` set. Decimals, dates and
     times are strings in the decoded JSON, and so are Protobuf's 64-bit integers.
@@ -58,11 +58,11 @@ class FieldType:
 
     kind: Kind
     is_nullable: bool = False
-    """Whether the value may be null, or absent from the decoded JSON."""
+    """Whether the value may be null or missing in the decoded JSON."""
     precision: int | None = None
     """The total number of digits of a decimal; None if each value has its own precision."""
     scale: int | None = None
-    """The number of digits after the decimal point. For a time, these are the digits of fractional seconds."""
+    """The number of digits after the decimal point. In a time type, these digits are the fraction of a second."""
     is_required: bool = field(default=False, compare=False)
     """Whether the enclosing record cannot be encoded without this field."""
     is_optional: bool = field(default=False, compare=False)

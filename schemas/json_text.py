@@ -1,4 +1,4 @@
-"""Parses the JSON of schemas within limits, and prints it as Java's Jackson library does.
+"""Parses the JSON of schemas, with limits on size and depth, and prints JSON as Java's Jackson library does.
 
 The output must match Jackson's, because registries compare schemas as text.
 """
@@ -31,7 +31,7 @@ _STEPS = {"{": 1, "[": 1, "}": -1, "]": -1}
 
 
 class Number(float):
-    """A float that remembers the digits with which it must be printed."""
+    """A float that also stores the exact text to print for it."""
 
     __slots__ = ("digits",)
     digits: str

@@ -34,7 +34,9 @@ _WITH_DIGITS = msgspec.json.Decoder(float_hook=msgspec.Raw)
 
 
 def parse_number(text: str) -> Decimal:
-    """Parses a number as a Decimal. Raises InvalidValueError if it exceeds `MAX_DIGITS`."""
+    """Parses a number as a Decimal. Raises InvalidValueError if the text's length or the number's exponent exceeds
+    `MAX_DIGITS`.
+    """
     try:
         number = Decimal(text)
         if len(text) <= MAX_DIGITS and abs(number.adjusted()) <= MAX_DIGITS:
@@ -60,9 +62,10 @@ _DECODER = json.JSONDecoder(parse_float=parse_number, object_pairs_hook=_object,
 
 
 def load(text: bytes) -> Any:
-    """Parses a JSON value, with fractions as Decimals.
+    """Parses a JSON value. A number with a fraction or an exponent becomes a Decimal.
 
-    Raises NotJsonError for invalid JSON, and InvalidValueError for a repeated key or a number beyond the limit.
+    Raises NotJsonError for invalid JSON, and InvalidValueError for a repeated key or a number that breaks the
+    `MAX_DIGITS` limit.
     """
     try:
         return _DECODER.decode(text.decode())

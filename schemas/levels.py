@@ -48,7 +48,8 @@ class Conflict:
     incompatibilities: list[Incompatibility]
 
     def messages(self) -> list[str]:
-        """Returns this conflict's entries for the `messages` list, which the registry sends under `verbose=true`.
+        """Returns this conflict's entries for the response's `messages` list. The registry sends that list if the
+        request has `verbose=true`.
 
         The caller adds the list's last entry, `{validateFields: .., compatibility: ..}`.
         """
@@ -66,7 +67,7 @@ def check(
 ) -> Conflict | None:
     """Checks a new schema against its subject's earlier versions.
 
-    Returns the first conflict, or None if the level allows the schema.
+    Returns the first conflict, or None if the compatibility level allows the schema.
 
     `earlier` yields (version, schema) pairs, the newest first. The check consumes only as many pairs as it needs, so a
     generator can parse the schemas on demand.

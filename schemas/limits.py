@@ -1,6 +1,6 @@
 """Size and complexity limits for schemas and values, and the helpers that enforce the limits.
 
-The limits cover Avro, JSON Schema and Protobuf. docs/reference/schemas.md lists the main limits for users.
+The limits cover Avro, JSON Schema and Protobuf. The main limits are documented in docs/reference/schemas.md.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ Walk: TypeAlias = Generator[Any, Any, T]
 
 
 class LimitExceededError(Exception):
-    """A limit was exceeded. `translate_limit_errors` turns it into the error that the caller expects."""
+    """A limit was exceeded. `translate_limit_errors` turns this exception into the error that the caller expects."""
 
 
 class Budget:
@@ -112,10 +112,10 @@ def translate_limit_errors(error: type[Exception]) -> Iterator[None]:
 
 
 def finish(walk: Walk[T]) -> T:
-    """Runs a recursive computation that is written as generators (`Walk`), and returns its result.
+    """Runs a recursive computation, and returns its result. Each recursive call is written as a generator (`Walk`).
 
-    It uses an explicit stack, to avoid Python's recursion limit. Even a schema without deep nesting can cause deep
-    recursion, if its definitions refer to each other.
+    This function uses an explicit stack, to avoid Python's recursion limit. Even a schema without deep nesting can
+    cause deep recursion, if its definitions refer to each other.
     """
     stack = [walk]
     result: Any = None

@@ -82,8 +82,8 @@ class Schema(ABC):
     ) -> list[Incompatibility]:
         """Returns the reasons why this schema cannot read data written with `writer`. Empty if it can.
 
-        `reader_is_new` affects only the wording of the messages. `lenient` selects JSON Schema's `compatibilityPolicy`
-        LENIENT. If the comparison exceeds a limit, the schemas count as incompatible.
+        `reader_is_new` affects only the wording of the reasons. `lenient` selects JSON Schema's `compatibilityPolicy`
+        LENIENT. If the comparison is too complex to finish within its limits, the schemas count as incompatible.
         """
         sides = Sides("new", "old") if reader_is_new else Sides("old", "new")
         if not isinstance(writer, type(self)):
@@ -113,7 +113,7 @@ class Schema(ABC):
             raise InvalidValueError(describe_limit_error(error)) from None
 
     def encode_json(self, text: bytes, message: str | None = None, *, avro_json: bool = False) -> bytes:
-        """Encodes a value that is given as JSON text, like `encode`.
+        """Like `encode`, but takes the value as JSON text.
 
         Numbers keep all their digits. Invalid JSON raises NotJsonError.
         """
@@ -142,7 +142,7 @@ class Schema(ABC):
 
     @abstractmethod
     def value_type(self, message: str | None = None) -> FieldType:
-        """Returns the type of a whole value; `value_type().at(path)` gives the type of a field.
+        """Returns the top-level type of the schema's values; `value_type().at(path)` gives the type of a field.
 
         Raises InvalidValueError if, for example, the Protobuf `message` does not exist.
         """
@@ -150,8 +150,8 @@ class Schema(ABC):
     def split_indexes(self, data: bytes) -> tuple[bytes, bytes]:
         """Splits the result of `encode` into (message indexes, payload).
 
-        The indexes say which message of a Protobuf schema was encoded, and are stored next to the schema id. For Avro
-        and JSON Schema they are empty.
+        The indexes say which message type of a Protobuf schema was used. They are stored next to the schema id. For
+        Avro and JSON Schema they are empty.
         """
         return b"", data
 
@@ -164,7 +164,8 @@ class Schema(ABC):
         return None
 
     def all_references(self) -> dict[str, Self]:
-        """Returns all direct and indirect references by name, each after its own dependencies.
+        """Returns all direct and indirect references, keyed by name. Each schema is listed after the schemas that it
+        refers to.
 
         If two references have the same name, only the first one found is included.
         """
@@ -185,7 +186,9 @@ class Schema(ABC):
 
     @abstractmethod
     def find_conflict(self) -> str | None:
-        """Returns the name of a type or file that the schema and its references define in different ways, or None."""
+        """Finds a type or file that has conflicting definitions in the schema and its references. Returns its name, or
+        None if there is no conflict.
+        """
 
     def _every_reference(self) -> list[tuple[str, Self]]:
         """Returns all direct and indirect references as (name, schema) pairs.

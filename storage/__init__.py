@@ -2,11 +2,12 @@
 
     log.py         appends, truncation and offsets; readable_log.py is the read-only part
     segment.py     one segment with its indexes
-    log_loader.py  finds a log's files at the start; recovery.py repairs them after an unclean stop
+    log_loader.py  finds a log's files at startup; recovery.py repairs them after an unclean stop
     directory.py   a log directory with its checkpoints, and all log directories of a node
     damage/        finds damaged or missing records, and writes repaired segments
 
-The owner passes time and settings (`LogConfig`) in. Nothing here knows replicas, Raft or the node's configuration.
+The caller passes in the time and the settings (`LogConfig`). Nothing here knows about replicas, Raft or the node's
+configuration.
 
 How the log survives a crash:
 
@@ -20,7 +21,7 @@ How the log survives a crash:
 - Checkpoints are written under a temporary name, synced and renamed. A checkpointed offset is never ahead of the log on
   disk.
 - A clean shutdown flushes and closes all logs, writes the checkpoints, then `.kafka_cleanshutdown`. The next start
-  removes that mark before it touches a log.
+  removes that file before it touches a log.
 - After an unclean shutdown, recovery reads every log from its recovery point, and truncates the log after the last
   valid batch. It also rebuilds the indexes, the producer state and the leader epochs.
 - A gap in the offsets is legal in every log, because Apache Kafka may have compacted the log. But a crash also leaves a

@@ -35,8 +35,8 @@ class RunStart(NamedTuple):
 
 
 class IndexState(NamedTuple):
-    """The state that is needed to continue a segment's offset index and time index, such as the position of the last
-    indexed batch.
+    """The state needed to add further entries to a segment's offset index and time index. An example is the position of
+    the last indexed batch.
     """
 
     interval_bytes: int
@@ -117,7 +117,7 @@ def is_complete_run(data: memoryview, start_offset: int, end_offset: int) -> boo
 
 
 def read_producer_batches(file: File, base_offset: int, position: int, end: int, name: str) -> Iterator[RecordBatch]:
-    """Yields the batches between two file positions that can affect the producer state."""
+    """Reads the file from `position` to `end`, and yields the batches that can affect the producer state."""
     while position < end:
         data = memoryview(read_range(file, min(SCAN_BYTES, end - position), position))
         chunk_end = position + len(data)

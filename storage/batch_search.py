@@ -104,8 +104,8 @@ def end_of_first_record(file: File, position: int, end: int, offset: int, wait: 
 
     The search covers the file positions from `position` to `end`. Returns None if it finds no such batch.
 
-    Within the first `_SEARCH_BYTES`, transaction markers are skipped. Beyond that, a marker counts as a record. This
-    limit keeps the search fast in a compacted log with a long run of markers.
+    The search skips transaction markers only within `_SEARCH_BYTES` of `position`. Further on, it treats a marker like
+    any other record. This limit keeps the search fast in a compacted log with a long run of markers.
 
     If `wait` is False, raises BlockingIOError instead of waiting for the disk.
     """

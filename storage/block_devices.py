@@ -20,7 +20,7 @@ def is_same_disk(first: str | Path, second: str | Path) -> bool:
 
 
 def find_disks(device: int, folder: str | Path, root: Path = _ROOT) -> set[str]:
-    """Returns identifiers for a folder's file system and its underlying disks.
+    """Returns identifiers for the file system that holds `folder`, and for the disks that hold this file system.
 
     `device` is the folder's device number. `root` is the directory that contains /sys, /proc and /dev.
     """

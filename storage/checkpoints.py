@@ -44,7 +44,8 @@ class EpochEntry(NamedTuple):
 
 
 class MetaProperties(NamedTuple):
-    """The identity of a log directory. Version 0 predates KRaft, and may lack the cluster id and node id."""
+    """The identity of a log directory, from its meta.properties. Version 0 of that file predates KRaft, and may lack
+    the cluster id and node id."""
 
     cluster_id: str | None
     node_id: int | None
@@ -193,7 +194,7 @@ def _escape(value: str) -> str:
 
 
 def read_properties(data: bytes) -> dict[str, str]:
-    """Parses Java properties with comments, key=value lines and backslash escapes.
+    """Parses a Java properties file. Supports comments, key=value lines and backslash escapes.
 
     Continuation lines are not supported.
     """

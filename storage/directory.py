@@ -13,8 +13,8 @@ A log directory contains:
 A folder counts as a log only if it contains a log's files; see log_folders.py.
 
 `LogDirectories` maps partitions to logs across all directories, except for the metadata log. It starts no threads, and
-returns blocking work as a job. The caller runs the job on an executor, and then hands the job back on the thread that
-owns `LogDirectories`.
+returns any blocking work to the caller as a job. The caller runs the job on an executor, and then hands the job back on
+the thread that owns `LogDirectories`.
 
 CheckpointJob and LoadJob write a directory's checkpoints, and must run in the order of their creation. So each
 directory has its own queue (lane) in the executor.
@@ -132,7 +132,8 @@ class LogDirectories:
         self.future_logs: dict[TopicPartition, Log] = {}
         self.duplicate_logs: list[Log] = []
         """Logs that have the same name as another log, but a different topic id. This happens if a topic was deleted
-        and recreated while a directory was offline. The metadata will show which of the two logs is current.
+        and recreated while a directory was offline. The cluster metadata will later show which of the two logs is
+        current.
         """
         self.stray_directories: list[str] = []
         self.leftover_files: list[str] = []
@@ -158,8 +159,8 @@ class LogDirectories:
         self.corrupt: dict[TopicPartition, CorruptLogError] = {}
         """The partitions whose log could not be opened, with the error. Their log directories stay online."""
         self.damaged: list[TopicPartition] = []
-        """The partitions whose logs had damaged or missing records when they were loaded. A partition is removed when
-        its repair begins.
+        """The partitions whose logs had damaged or missing records when they were loaded. A partition is removed from
+        this list when its repair begins.
         """
         self.on_suspicion: Callable[[TopicPartition, int], None] | None = None
         """Called when a segment is suspected of damage, with the partition and the segment's base offset.
@@ -167,7 +168,7 @@ class LogDirectories:
         The call may come from any thread.
         """
         self._to_remove: list[Deletion] = []
-        """The folders of deleted logs that are waiting to be removed from the disk."""
+        """The folders that still have to be removed from the disk, because their logs were deleted."""
 
     # directories
 
@@ -394,8 +395,8 @@ class LogDirectories:
         The node may have crashed while it was deleting segments. Those segments are dropped from the list, so that they
         do not seem lost.
 
-        These segments are recognized by their `.deleted` files. Loading the logs removes those files, so call this
-        first.
+        Such segments are recognized by their `.deleted` files. Loading the logs removes those files, so call this
+        method before loading.
         """
         epoch, stored = read_manifest(self._files, directory.path)
         for name, manifest in stored.items() if epoch == directory.broker_epoch != NO_EPOCH else ():
@@ -411,7 +412,8 @@ class LogDirectories:
         """Sets the broker epoch for reading and writing manifests. A manifest is a directory's saved list of segments.
 
         Each manifest is written with this epoch. When the logs are loaded, a manifest with any other epoch is ignored.
-        So pass the epoch of the node's last run before loading, and the new epoch once the broker has registered.
+        So before loading the logs, pass the epoch of the node's last run. Once the broker has registered, pass the new
+        epoch.
         """
         for directory in self.directories.values():
             directory.changes += directory.broker_epoch != broker_epoch and bool(directory.manifests)
@@ -438,8 +440,8 @@ class LogDirectories:
     def find_resolved(self, paths: Iterable[str]) -> set[str]:
         """Returns the folders among `paths` that no longer exist or are empty, and so need not be reported any more.
 
-        `paths` are folders that the node reports to the operator: stray logs, and users' folders that are named like a
-        partition. This blocks on the disk.
+        `paths` are folders that the node reports to the operator: stray logs, and folders that are named like a
+        partition but hold a user's files. This blocks on the disk.
         """
         resolved = set()
         for path in paths:
@@ -606,8 +608,8 @@ class LogDirectories:
         The directory's checkpoints still list the log, so the caller must rewrite them. One rewrite is enough for many
         deleted logs.
 
-        If the log is not found, the result is None. But if any directory is offline, the missing log could be there, so
-        StorageError is raised instead.
+        If the log is not found and all directories are online, the result is None. If a directory is offline, the log
+        could be there, so StorageError is raised instead.
         """
         return self._set_aside(topic_partition, DirectoryKind.DELETE, now_ms, is_future)
 
@@ -634,7 +636,7 @@ class LogDirectories:
         return self._rename_aside(log, kind, now_ms)
 
     def take_duplicate_log(self, topic_partition: TopicPartition, topic_id: Uuid) -> None:
-        """Looks in `duplicate_logs` for the partition's log with this topic id, and makes it the current log. The
+        """Looks in `duplicate_logs` for a log with this partition and topic id, and makes that log the current log. The
         former current log moves to `duplicate_logs`. Does nothing if there is no match."""
         for log in self.duplicate_logs:
             if log.topic_partition == topic_partition and log.topic_id == topic_id:
@@ -806,7 +808,7 @@ class LogDirectories:
             self._to_remove.append(Deletion([copy.directory], now_ms, copy.close_files()))
 
     def delete_stray(self, log: Log, now_ms: int) -> None:
-        """Schedules the deletion of a stray log that `adopt_copy` has replaced."""
+        """Schedules the deletion of a stray log, after `adopt_copy` has replaced that log with a copy."""
         path = self.of(log).file(marked_name(log.topic_partition, DirectoryKind.DELETE, self._new_uuid()))
         self._rename(log, log.directory, path)
         self.forget_folders({log.directory})
@@ -908,7 +910,7 @@ class LogDirectories:
     # stopping
 
     def begin_close(self, now_ms: int) -> list[CloseJob]:
-        """Returns jobs that close the logs, and may run in any order. Call `end_close` once they have run."""
+        """Returns the jobs that close the logs. The jobs may run in any order. Call `end_close` once they have run."""
         return [CloseJob(log, now_ms) for log in self.all_logs()]
 
     def end_close(self, jobs: Iterable[CloseJob], broker_epoch: int) -> None:

@@ -72,18 +72,19 @@ class LogDirectory:
         self.manifests: dict[TopicPartition, LogManifest] = {}
         self.broker_epoch = NO_EPOCH
         self.changes = 0
-        """Counts the changes to the data that goes into the checkpoints or the manifest (the saved segment list)."""
+        """A counter that increases whenever the data for the checkpoints or the manifest (the saved segment list)
+        changes."""
         self.requested_changes = 0
         """The value of the counter `changes` when the latest checkpoint job was created."""
         self.written_changes = -1
         """The value that the counter `changes` had when the checkpoints on disk were last written."""
         self.written_first_dirty_offsets: dict[TopicPartition, int] = {}
-        """The contents of the cleaner checkpoint on disk. They rarely change, so most checkpoint jobs can skip this
+        """The offsets in the cleaner checkpoint file. They rarely change, so most checkpoint jobs need not rewrite that
         file.
         """
         self.written_manifest: tuple[int, dict[TopicPartition, LogManifest]] | None = None
         self.is_checkpoint_due = False
-        """Whether a checkpoint failed on a full disk, so that the files on disk are out of date."""
+        """Whether a checkpoint failed on a full disk, and has left the checkpoint files out of date."""
         self.gone: dict[TopicPartition, int] = {}
         """The logs that were removed from this directory, but may still be listed in its checkpoint files. Each maps to
         a sequence number for `forget_gone`.
@@ -93,8 +94,8 @@ class LogDirectory:
         self.gone_number = 0
         """The sequence number of the log that was last added to `gone`."""
         self.missing: dict[TopicPartition, tuple[int, int | None]] = {}
-        """The logs that had records at the clean shutdown, but were not found at startup. Each value is (end offset,
-        checkpointed log start offset)."""
+        """The logs that had records when the node shut down cleanly, but were not found at the next startup. Each value
+        is (end offset, checkpointed log start offset)."""
         self.missing_after_crash: dict[TopicPartition, int] = {}
         """The logs that were not found at startup after a crash, each with its checkpointed recovery point. They are
         not necessarily lost, because the node may have deleted them just before the crash."""
@@ -141,8 +142,8 @@ class LogDirectory:
     def keep_missing(self, name: TopicPartition) -> None:
         """Keeps a missing log's offsets in the checkpoint files.
 
-        A log is missing if the checkpoint files list it, but it was not found at startup. Keeping its offsets lets fsck
-        and the next start notice the missing log too.
+        A log is missing if the checkpoint files list it, but it was not found at startup. With its offsets kept, fsck
+        and the next startup can also notice that the log is missing.
         """
         end_offset, start_offset = self.missing[name]
         self._note(self.recovery_points, name, end_offset)
@@ -155,7 +156,7 @@ class LogDirectory:
     def forget_gone(self, up_to_number: int) -> None:
         """Forgets removed logs: drops the entries of `gone` whose sequence number is at most `up_to_number`.
 
-        The thread that wrote a checkpoint calls this, once the files on disk no longer list those logs.
+        The checkpoint job calls this on its own thread, once the checkpoint files no longer list those logs.
         """
         for name, number in list(self.gone.items()):
             if number <= up_to_number and self.gone.get(name) == number:
@@ -271,7 +272,8 @@ class LoadJob:
     ) -> None:
         """Creates the job.
 
-        `is_old` means that the log was found at startup. Its folder is not new, so the parent directory needs no sync.
+        `is_old` means that the log was found at startup. The log's folder is then not new, so the parent directory need
+        not be synced to disk.
         """
         self.directory = directory
         self.name = name
@@ -347,8 +349,8 @@ class LoadJob:
     def _confirm_topic(self, manifest: LogManifest) -> bool:
         """Returns whether `manifest`, the log's saved segment list, has the same topic id as the log's folder.
 
-        The folder's topic id may be missing or damaged. If the manifest lists any segments, the id is then restored
-        from the manifest, and the result is True.
+        If the folder's topic id is missing or damaged and the manifest lists any segments, this restores the id from
+        the manifest and returns True.
         """
         found, expected = None, manifest.topic_id
         with suppress(CorruptLogError):
@@ -362,8 +364,8 @@ class LoadJob:
         return found == expected
 
     def _remove_half_made(self) -> None:
-        """Removes the log's folder if it is only the remains of a failed attempt to create a log, for example on a full
-        disk.
+        """Removes the log's folder if it was left behind by a failed attempt to create a log. An attempt can fail on a
+        full disk, for example.
 
         That attempt may have been for this topic, or for an earlier topic of the same name. A folder with records or
         with a user's files is not removed.
@@ -406,8 +408,8 @@ class TreeRemoval:
         self._files = files
         self.path = path
         self.foreign: str | None = None
-        """A description of the files that prevented the folder's removal, because they do not belong to the log. None
-        if the folder was removed.
+        """A description of the files in the folder that do not belong to the log. Such files prevent the folder's
+        removal. None if the folder was removed.
         """
 
     def __call__(self) -> None:

@@ -7,7 +7,7 @@
                                                 deleted automatically
     <topic>-<partition>.<unique id>-stray-0     also a stray log. Apache Kafka before 3.7 fails to start on `-stray`,
                                                 but reads this name as partition 0 of an unknown topic
-    <topic>-<partition>.<unique id>-future      a copy that will replace the log in another log directory (KIP-113)
+    <topic>-<partition>.<unique id>-future      a copy of a log that is being moved to this log directory (KIP-113)
 
 Directories with other names are left alone. Kafka's counterpart: LocalLog.parseTopicPartitionName and related methods.
 """

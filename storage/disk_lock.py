@@ -16,9 +16,9 @@ _FLOCK: Final = Struct("qqihh") if sys.platform == "darwin" else Struct("hhqqi0q
 _PROCESS_AT, _TYPE_AT = (2, 3) if sys.platform == "darwin" else (4, 0)
 
 _Identity: TypeAlias = tuple[int, int] | None
-"""A file's device and inode, or None if it does not exist.
+"""A file's device and inode, or None if the file does not exist.
 
-Paths cannot identify a file, because of links, and because most Macs ignore letter case.
+Paths cannot identify a file, because links give a file several paths, and most Macs ignore letter case.
 """
 
 
@@ -31,7 +31,8 @@ def _identity(file: str | int) -> _Identity:
 
 
 class DiskLock:
-    """A POSIX record lock, as taken by Java's FileChannel.lock, so Kafka and Barnabas exclude each other.
+    """A POSIX record lock on a file. Java's FileChannel.lock takes the same kind of lock, so Kafka and Barnabas exclude
+    each other.
 
     A POSIX lock does not stop the same process from locking the file a second time. And closing any descriptor of the
     file releases the process's lock. So this class keeps a list of the files that the process has locked. A second
@@ -59,7 +60,7 @@ class DiskLock:
     def holder_of(cls, path: str) -> int | None:
         """Returns the id of the process that holds the lock, or None if the lock is free.
 
-        Returns 0 if that process is not visible, for example because it runs in another container.
+        Returns 0 if the lock's holder is not visible, for example because it runs in another container.
 
         The query does not take the lock, so it never gets in the way of a process that wants the lock.
         """

@@ -10,8 +10,8 @@ things keep space for these writes:
   some space. Its full size is a quarter of the reserved bytes. The file shrinks whenever a small write finds the disk
   full (reserving_files.py), and grows back once there is space.
 
-The free space is not measured for every append. A measurement grants an `allowance` of bytes, and the next one happens
-when appends have used that up. Apache Kafka has no counterpart, and ignores `.reserve`.
+The free space is not measured for every append. A measurement grants an `allowance` of bytes, and the next measurement
+happens when appends have used up the allowance. Apache Kafka reserves no space, and ignores `.reserve`.
 """
 
 from __future__ import annotations
@@ -38,9 +38,9 @@ arithmetic is faster on such small integers.
 
 
 class DiskSpace:
-    """Tracks the free space of one log directory, and refuses appends that would use its reserve.
+    """Tracks the free space of one log directory, and refuses appends that would use the reserved space.
 
-    Threads update `allowance` without a lock. At worst, a race on it delays the next measurement.
+    Threads update `allowance` without a lock. At worst, a lost update delays the next measurement.
     """
 
     __slots__ = (
@@ -68,9 +68,9 @@ class DiskSpace:
         """The free bytes at the last measurement, or None if unknown."""
         self.is_full = False
         self.is_low = False
-        """Whether the disk has so little free space that the next batch may be refused.
+        """Whether the disk is full, or has less than three times `reserved_bytes` free.
 
-        The files of deleted segments and logs are then removed without the usual delay.
+        When a segment or log is deleted on such a disk, its files are removed without the usual delay.
         """
         self.reserved_bytes = max(reserved_bytes, 0)
         self._files = files
@@ -149,8 +149,8 @@ class DiskSpace:
         """Frees disk space by shrinking the placeholder file `.reserve` by up to `size` bytes. Returns whether the file
         shrank.
 
-        The file shrinks below half of its full size only for an essential write, such as to the metadata log or a
-        checkpoint.
+        The file shrinks below half of its full size only for an essential write, such as an append to the metadata log
+        or the writing of a checkpoint.
         """
         self.allowance = 0
         self.is_full = self.is_low = self.is_enabled

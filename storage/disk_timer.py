@@ -90,8 +90,8 @@ class DiskTimer:
         """Returns the disk's current latency figures.
 
         One figure is the age of the oldest unfinished sync or write. If the whole process has stalled, that age can be
-        high even on a healthy disk. So only the time since the last stall counts. `responsive_s` is that time, in
-        seconds.
+        high even on a healthy disk. So only the time since the last stall counts. `responsive_s` is the number of
+        seconds since that stall.
         """
         started, syncs = self._started_s.copy(), self._syncs.copy()
         now_s = self._monotonic()

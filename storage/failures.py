@@ -34,8 +34,8 @@ class DiskFullError(TransientStorageError):
 
 
 class RevokedFileError(FileNotFoundError):
-    """A reader tried to use the file of a deleted segment, but the file was forcibly closed after
-    `file.delete.delay.ms`.
+    """A reader tried to use the file of a deleted segment, but the file is no longer open. Such a file is forcibly
+    closed once `file.delete.delay.ms` has passed.
     """
 
     def __init__(self, path: str) -> None:

@@ -1,7 +1,7 @@
 """Flushing a log: tracks its unsynced changes, and builds the job that syncs them.
 
 The thread that owns the log records each change in `UnsyncedChanges`, and creates a `FlushJob` from these changes. An
-executor runs the job once. The owner then completes the flush, which advances the log's recovery point: see
+executor runs the job. The owning thread then completes the flush, which advances the log's recovery point: see
 Log.flush_begin. Crash recovery trusts all data below the recovery point. So the job syncs that data and its related
 files, in this crash-safe order:
 
@@ -17,8 +17,8 @@ unwritten pages, and would then report success. A sync may also have failed just
 a crash may have to read the recovered data from the disk, to verify that the data is there (rewrite.py).
 
 The job also writes the indexes of newly rolled segments, because that would take too long on the event loop. Meanwhile
-the log's owner may want to truncate or delete one of these segments. The owner must first remove the segment from the
-job. Otherwise the job could overwrite newer index files with stale ones.
+the owning thread may want to truncate or delete one of these segments. That thread must first remove the segment from
+the job. Otherwise the job could overwrite newer index files with stale ones.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ T = TypeVar("T")
 
 
 class FlushJob:
-    """The blocking part of a log's flush: syncs its files on an executor thread."""
+    """The blocking part of a log's flush: syncs the log's files on an executor thread."""
 
     def __init__(
         self,
@@ -63,7 +63,7 @@ class FlushJob:
         sync_topic_id: bool,
         unchecked: RewrittenData | None,
     ) -> None:
-        """Creates the job. `segments` holds pairs of a segment and whether it is sealed."""
+        """Creates the job. `segments` holds (segment, is_sealed) pairs."""
         self.offset = offset
         """The offset up to which this job makes the log durable (exclusive)."""
         self._files = files
@@ -172,8 +172,7 @@ class FlushJob:
         """A context manager that raises a disk-full error as TransientStorageError, so that the log directory stays
         online.
 
-        Use it only around writes of files whose content is still in memory, so that the next flush can write them
-        again.
+        Use it only when writing a file whose content is still in memory. The next flush can then write the file again.
         """
         try:
             yield
@@ -240,8 +239,8 @@ class UnsyncedChanges:
     def begin_flush(
         self, directory: str, log_dir: str, segments: Sequence[Segment], recovery_point: int, offset: int
     ) -> FlushJob:
-        """Returns a job that syncs the log's offsets from `recovery_point` up to `offset`, and the log's other unsynced
-        changes.
+        """Returns a job that syncs the log's batches from `recovery_point` up to `offset`. The job also syncs the log's
+        other unsynced changes.
         """
         epochs = self._leader_epochs
         job = FlushJob(
@@ -267,7 +266,7 @@ class UnsyncedChanges:
     def _find_unsynced(
         self, segments: Sequence[Segment], recovery_point: int, offset: int
     ) -> list[tuple[Segment, bool]]:
-        """Returns the segments that a flush up to `offset` has to sync, each with whether it is sealed."""
+        """Returns (segment, is_sealed) for each segment that a flush up to `offset` has to sync."""
         active = segments[-1]
         if active.base_offset <= recovery_point < offset and not self.rolled_segments:
             return [(active, False)]  # The fast path of synced writes.
@@ -315,7 +314,7 @@ class UnsyncedChanges:
         """Makes `end_flush` ignore the running flush job. Call this before the log removes data that the job is
         syncing.
 
-        The changes that the job was to sync count as unsynced again, so the next flush syncs them.
+        The job's changes count as unsynced again, so the next flush syncs them.
         """
         if self._job is not None:
             sealed = self._job.sealed
@@ -338,7 +337,7 @@ class UnsyncedChanges:
             job.leave_out_epochs()
 
     def sync_rest(self, directory: str, log_dir: str, segments: Sequence[Segment]) -> None:
-        """Syncs index files and folder entries during a clean shutdown.
+        """Syncs the index files and the log's folder during a clean shutdown.
 
         The final flush skips these syncs if the log has no new batches, but the next start relies on them.
         """

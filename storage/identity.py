@@ -87,7 +87,8 @@ def is_returnable(files: ReadableFiles, path: str) -> bool:
 
 
 def keep_for_good(files: Files, path: str) -> None:
-    """Completes a directory's migration from ZooKeeper, by making its KRaft identity the only `meta.properties`.
+    """Completes a directory's migration from ZooKeeper, by replacing its `meta.properties` with the KRaft version of
+    that file.
 
     The ZooKeeper-era file is kept under another name.
     """

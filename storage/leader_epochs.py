@@ -1,8 +1,8 @@
 """The leader epoch cache of one log: (epoch, start offset) pairs, both ascending.
 
-Followers use the cache to truncate, and consumers to detect a truncation (KIP-101, KIP-279, KIP-320). An epoch ends
-where the next one starts, the last one at the log's end. The start of the first entry moves up with the log start
-offset.
+The cache lets followers truncate their logs, and lets consumers detect a truncation (KIP-101, KIP-279, KIP-320). An
+epoch ends where the next one starts. The last epoch ends at the log's end. The start of the first entry moves up with
+the log start offset.
 
 This module does no I/O. If the entries are `dirty`, the next flush writes them to `leader-epoch-checkpoint` before it
 advances the recovery point (flush.py). So all entries below the recovery point are on disk, and recovery rebuilds the
@@ -150,7 +150,7 @@ class LeaderEpochs:
 
     @property
     def previous(self) -> int | None:
-        """The log's second-latest leader epoch, or None if it has fewer than two."""
+        """The log's second-latest leader epoch, or None if the log has fewer than two epochs."""
         return self._epochs[-2] if len(self._epochs) > 1 else None
 
     def _on_change(self) -> None:

@@ -39,7 +39,7 @@ COPIED_BYTES: Final = 1 << 20
 
 
 def segment_files(names: Iterable[str]) -> Iterator[tuple[int, str]]:
-    """Yields (base offset, suffix) for each name that is the name of a segment's file."""
+    """Yields (base offset, suffix) for each segment file in `names`."""
     for name in names:
         match = _SEGMENT_FILE.fullmatch(name)
         if match and int(match[1]) <= _OFFSET_MAX:
@@ -47,13 +47,13 @@ def segment_files(names: Iterable[str]) -> Iterator[tuple[int, str]]:
 
 
 def base_offsets_of(names: Iterable[str]) -> list[int]:
-    """Returns the base offsets of the segments whose .log files are among the names, in order."""
+    """Returns the sorted base offsets of the segments whose .log files are in `names`."""
     return sorted(base_offset for base_offset, suffix in segment_files(names) if suffix == LOG)
 
 
 def foreign_among(names: Iterable[str]) -> list[str]:
-    """Returns the file names that would make Apache Kafka fail to start, such as `notes.log`. These names have the
-    extension of a log's file, but do not begin with an offset."""
+    """Returns the file names that would make Apache Kafka fail to start, such as `notes.log`. These names have an
+    extension that Kafka uses, such as `.log` or `.index`, but do not begin with an offset."""
     return [name for name in names if _KAFKAS.fullmatch(name) and not re.match(r"\d{20}\.", name, re.ASCII)]
 
 
@@ -204,9 +204,9 @@ def split_overflowing(files: Files, directory: str, base_offsets: Sequence[int])
     Yields the names of the new, smaller segment files (the pieces). The caller must swap the pieces in before it
     continues the iteration. `base_offsets` are the base offsets of all segments, in order.
 
-    Compaction by Apache Kafka before 1.1 could merge such distant offsets into one segment (KAFKA-6264). Appends never
-    create such segments, because they roll first. So a segment is checked only if the next segment's base offset is
-    more than 2^31 higher.
+    Compaction by Apache Kafka before 1.1 could merge offsets that far apart into one segment (KAFKA-6264). Appends
+    never create such segments, because the log rolls to a new segment first. So a segment is checked only if the next
+    segment's base offset is more than 2^31 higher.
 
     The pieces are written as .cleaned files, and then renamed to .swap files, last piece first. So a crash at any point
     leaves either the old segment or all pieces; see log_loader.py. Kafka's counterpart:
@@ -242,7 +242,7 @@ def _split(files: Files, directory: str, base_offset: int) -> list[str]:
 
 
 def _pieces(source: File, base_offset: int, path: str) -> list[tuple[int, int, int]]:
-    """Divides a segment file into pieces whose relative offsets fit in an index.
+    """Divides a segment file into pieces, so that each piece's relative offsets fit in an index entry.
 
     Returns the base offset, the start position and the end position of each piece.
     """
@@ -259,9 +259,9 @@ def _pieces(source: File, base_offset: int, path: str) -> list[tuple[int, int, i
 
 
 def copy_range(files: Files, source: File, path: str, start: int, end: int, *, first: int = 0) -> None:
-    """Copies the bytes from `start` to `end` of `source` into a new file, and syncs it.
+    """Copies the bytes of `source` between `start` and `end` into a new file, and syncs the new file.
 
-    `first` is a position in `source`. The bytes from about that position to `end` are copied before the rest. This
+    `first` is a position in `source`. The bytes from roughly that position to `end` are copied before the rest. This
     helps if those bytes exist only in the page cache, because reading the rest could evict them.
     """
     target = files.open(path, exclusive=True)

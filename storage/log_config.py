@@ -1,4 +1,4 @@
-"""The settings of one log that the storage layer uses. They are plain values, already resolved and validated.
+"""The settings that the storage layer uses for one log. They are plain values, already resolved and validated.
 
 The broker builds a `LogConfig` from the topic's overrides and the broker's defaults, and builds a new one when either
 changes; storage knows no configuration files. Names and defaults are those of Kafka's topic configurations
@@ -30,7 +30,7 @@ class LogConfig(msgspec.Struct, frozen=True, kw_only=True):
     deletes_old_segments: bool = True
     """Whether cleanup.policy has `delete`."""
     is_tiered: bool = False
-    """Whether remote.storage.enable is set. The oldest segments may then be in remote storage only.
+    """Whether remote.storage.enable is set. The oldest segments may then exist only in remote storage.
 
     A tiered log's start offset and leader epochs must be changed with care. The leader uses them to find the remote
     segments. It deletes every remote segment that lies before the log start offset or before the first epoch.
@@ -78,7 +78,7 @@ class LogConfig(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def time_index_entries_max(self) -> int:
-        """The most entries in a time index before the segment rolls.
+        """The number of time index entries at which the segment rolls.
 
         One slot is reserved for the entry that the roll writes.
         """

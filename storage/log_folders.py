@@ -1,7 +1,7 @@
 """Decides whether a folder holds a log or a user's files, and keeps a user's files in place when a log is removed.
 
 Kafka treats every folder with a name such as `2024-01` as a partition. Barnabas also looks at the files in the folder.
-Barnabas needs no marker file, so it also recognizes logs that Apache Kafka or an earlier release wrote.
+The check needs no special marker file, so it also recognizes logs that Apache Kafka or an earlier release wrote.
 
     files of a log   other files
     no               no            empty: a log only if a checkpoint lists it
@@ -67,9 +67,9 @@ def return_foreign_files(files: Files, renamed: str, original: str) -> bool:
     """Moves a user's own files out of a renamed log folder, back to a folder with the original name. Returns whether
     any were moved.
 
-    When a log goes away, its folder is renamed as a whole, together with any unrelated files in it. Moving only the
-    log's files, one by one, could leave a damaged log after a crash. If this function fails or is interrupted, the
-    user's files stay in the renamed folder. `remove_log_folder` does not delete them there.
+    When a log is deleted or set aside, its folder is renamed as a whole, together with any unrelated files in it. The
+    alternative, moving the log's files one by one, could leave a damaged log after a crash. If this function fails or
+    is interrupted, the user's files stay in the renamed folder. `remove_log_folder` does not delete them there.
     """
     try:
         foreign = foreign_names(files.list_dir(renamed))

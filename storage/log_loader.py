@@ -7,7 +7,7 @@ The steps are, in order:
 - The log's end is found. After a clean shutdown, only the end of the last segment is read. After a crash, only the
   offsets below the recovery point are known to be synced. So the segments from there on are scanned (recovery.py). The
   log ends where its valid batches end, and the rest is deleted.
-- The leader epochs and the producer state are updated to that end.
+- The leader epochs and the producer state are updated to match the log's end.
 
 Damage to synced records never shortens the log. The damaged offsets are marked as a hole, which a repair can fill from
 other replicas (damage/load_damage.py).
@@ -210,7 +210,8 @@ class LogLoader:
         """Returns the names of the log's files that the previous process may have written without syncing them.
 
         These are the segments, indexes and producer snapshots from the recovery point on, and `partition.metadata`.
-        Linux writes such files to the disk in the background. All other files are synced as soon as they are written.
+        Until they are synced, Linux writes them to the disk in the background. All other files are synced as soon as
+        they are written.
         """
         names = self._files.list_dir(self._directory)
         # The segment that ends at the recovery point may have been rolled since the last flush.
@@ -225,7 +226,7 @@ class LogLoader:
     def _tidy(self) -> list[str]:
         """Cleans up the log's folder, and returns the remaining file names.
 
-        This looks for lost segments first, because the cleanup can remove the files that reveal a loss.
+        Before the cleanup, this checks whether any segment is lost, because the cleanup can remove the evidence.
         """
         names = self._files.list_dir(self._directory)
         if self._is_partition:
@@ -239,8 +240,8 @@ class LogLoader:
         return names
 
     def _load_segments(self, names: list[str]) -> list[Segment]:
-        """Returns the segments in order, with an empty placeholder for each lost one. For segments that crash recovery
-        will not scan, this also looks for damage and loads the indexes.
+        """Returns the segments in order. A segment whose file is lost gets an empty placeholder. For segments that
+        crash recovery will not scan, this also looks for damage and loads the indexes.
         """
         found: dict[int, set[str]] = {}
         for base_offset, suffix in segment_files(names):
@@ -354,7 +355,7 @@ class LogLoader:
     # the end of the log
 
     def _clean_end(self, segments: list[Segment]) -> int | None:
-        """Returns the log's end after a clean shutdown; None if the last segment does not end with a whole batch."""
+        """Returns the end offset of a cleanly closed log, or None if the log's last batch is incomplete."""
         if not segments:
             return 0
         last = segments[-1]
@@ -375,8 +376,8 @@ class LogLoader:
     def _confirm_end(self, segments: list[Segment], found: int | None) -> int | None:
         """Returns the log end offset after a clean shutdown, or None if the log needs recovery.
 
-        `found` is the offset at which the log's batches end now. The recovery point checkpoint says where they ended at
-        the shutdown. Normally the result is `found`.
+        `found` is the end offset according to the segment files. The recovery point checkpoint has the end offset at
+        the time of the shutdown. Normally the result is `found`.
 
         A checkpoint above `found` suggests that records were lost. But the checkpoint has no checksum, so it may itself
         be damaged. If the loss is confirmed, the lost offsets are marked as missing, and the result is the checkpointed
@@ -485,7 +486,8 @@ class LogLoader:
     def _rewrite_small_files(self, segments: list[Segment], first_scanned: int) -> None:
         """Rewrites some of the log's small files, such as indexes, during crash recovery.
 
-        The last sync of these files may have failed, so their contents may exist only in the page cache (rewrite.py).
+        A sync of these files may have failed before the crash, so their contents may exist only in the page cache
+        (rewrite.py).
 
         Files that the recovery scan rebuilds anyway are skipped.
         """
@@ -504,7 +506,7 @@ class LogLoader:
         A roll closes one segment and creates a file for the next. Until the folder is synced, a power failure can
         remove the new file. The closed segment would then be the active segment again.
 
-        This node is going to list the segment as closed in the manifest (the saved list of segments). The folder must
+        This node is about to mark that segment as closed in the manifest (the saved list of segments). The folder must
         be synced first, so that a power failure cannot make the manifest wrong.
 
         The sync is needed if a segment begins at the recovery point, and the manifest does not list the previous
@@ -518,8 +520,8 @@ class LogLoader:
         """Updates `_unconfirmed` after crash recovery has scanned one more segment.
 
         A batch's checksum covers neither its offset nor its leader epoch. Damage to these fields normally shows when
-        the next batch does not fit. But the last scanned batch has no next batch yet. `_unconfirmed` describes the
-        last scanned batches if their offsets or epochs are still in doubt.
+        the next batch does not fit. But the last scanned batch has no next batch yet. So the offsets or epochs of the
+        last scanned batches may still be in doubt, and `_unconfirmed` describes those batches.
         """
         if self._unconfirmed is not None and self._unconfirmed.is_out_of_order:
             self._unconfirmed = self._unconfirmed._replace(next_offset=next_offset)
@@ -529,12 +531,14 @@ class LogLoader:
             self._unconfirmed = scan.unreadable_end or scan.unconfirmed or self._unconfirmed
 
     def _first_to_scan(self, segments: list[Segment]) -> int:
-        """Returns the index of the segment with the recovery point. Earlier segments are sealed and synced."""
+        """Returns the position in `segments` of the segment that contains the recovery point. Earlier segments are
+        sealed and synced.
+        """
         following = segments[1:]
         return sum(segment.base_offset <= self._recovery_point for segment in following)
 
     def _truncate(self, segments: list[Segment], number: int, scan: SegmentScan) -> None:
-        """Cuts the log off where the recovery scan of segment `number` has stopped, and deletes all later segments."""
+        """Cuts the log off where the recovery scan stopped in `segments[number]`, and deletes all later segments."""
         segment = segments[number]
         lost_bytes = segment.size - scan.valid_bytes + sum(later.size for later in segments[number + 1 :])
         logger.warning(
@@ -561,8 +565,8 @@ class LogLoader:
     ) -> None:
         """Rebuilds the producer state up to `end_offset`, from the latest snapshot and the batches after it.
 
-        `active_offset` is where the closed segments in `segments` end. Compaction cannot have removed any batch at or
-        after that offset.
+        `active_offset` is the end offset of the last closed segment in `segments`. Compaction cannot have removed any
+        batch at or after that offset.
         """
         state = self._producer_state
         state.truncate_and_reload(log_start_offset, end_offset, self._now_ms)
@@ -575,7 +579,7 @@ class LogLoader:
     def _restore_activity(self, offset: int, entries: list[ProducerStateEntry], end_offset: int) -> None:
         """Restores the producers' last activity times after crash recovery.
 
-        `entries` come from the producer snapshot at `offset`, and were read before the recovery.
+        `entries` are the contents of the producer snapshot at `offset`, as it was before the recovery.
         """
         if offset > end_offset:
             self._files.sync_dir(self._directory)  # It is deleted, and must not return after a power failure.
@@ -583,9 +587,7 @@ class LogLoader:
             self._producer_state.restore_activity(entries, offset, self._now_ms)
 
     def _snapshot_producers(self) -> None:
-        """Writes a producer snapshot, and ignores a full disk. The snapshot is optional: it only makes the next start
-        faster.
-        """
+        """Writes a producer snapshot, unless the disk is full. The snapshot only makes the next start faster."""
         try:
             self._producer_state.take_snapshot(sync=False)
         except OSError as e:
@@ -604,8 +606,9 @@ def _seam_problem(next_offset: int, following: int | None, *, is_unsealed: bool)
     The first segment's batches end at `next_offset`, and the second segment begins at `following`. An overlap is always
     a problem. A gap normally comes from compaction, and is fine.
 
-    But the first segment may not have been synced after its roll (`is_unsealed`). A gap then means that its unsynced
-    batches were lost in a power failure. Such a gap must not stay in the log, because no replica would notice it.
+    But `is_unsealed` means that the first segment may not have been synced since it was closed. A gap then shows that
+    its unsynced batches were lost in a power failure. Such a gap must not stay in the log, because no replica would
+    notice it.
     """
     if following is None or next_offset == following:
         return None

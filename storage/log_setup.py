@@ -23,8 +23,9 @@ RandRange = Callable[[int, int], int]
 
 
 def draw_jitter_ms(config: LogConfig, randrange: RandRange | None) -> int:
-    """Returns a random amount by which a segment rolls early, so that logs created together do not all roll
-    together."""
+    """Returns how much earlier than `segment.ms` a segment rolls. The time is random, so that logs that were created
+    together do not all roll together.
+    """
     limit = min(config.segment_jitter_ms, config.segment_ms)
     return 0 if randrange is None or limit <= 0 else randrange(0, limit)
 
@@ -98,7 +99,7 @@ def write_leader_epochs(files: Files, directory: str, epochs: LeaderEpochs) -> N
 
 
 def remote_end_offset(files: Files, directory: str) -> int | None:
-    """Returns the end offset of the part of a log that is only in tiered storage, or None if there is no such part.
+    """Returns the offset below which a log's records are only in tiered storage, or None if all records are local.
 
     That offset is the base offset of the first local segment. Only local files are read: if the leader epoch checkpoint
     begins before the first local segment, the earlier offsets are assumed to be in tiered storage.
@@ -129,8 +130,8 @@ def confirmed_start_offset(directory: str, checkpointed: int, epochs: LeaderEpoc
     """Checks the `checkpointed` log start offset after a clean shutdown, and returns the log start offset to use.
 
     The checkpoint has no checksum, and a value that is too high would make all replicas delete records. After a clean
-    shutdown, the first leader epoch starts at the log start offset. So if `checkpointed` is above that epoch's start,
-    the checkpoint counts as damaged, and the epoch's start is returned instead.
+    shutdown, the log's earliest leader epoch starts at the log start offset. So if `checkpointed` is above that epoch's
+    start, the checkpoint counts as damaged, and the epoch's start is returned instead.
     """
     earliest = epochs.earliest
     if earliest is None or checkpointed <= earliest.start_offset:

@@ -88,7 +88,7 @@ class LogSlice:
     def _on_read_error(self, error: OSError) -> StorageError:
         """Converts a read error into a StorageError.
 
-        If the cause may be a bad sector, this requests a verification of the segment, and returns a transient error.
+        If the cause may be a bad sector, the method asks for the segment to be verified, and returns a transient error.
         The verification then decides whether the whole disk has failed.
         """
         if error.errno not in UNREADABLE or self.suspect is None:

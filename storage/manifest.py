@@ -40,7 +40,8 @@ class LogManifest(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """One log's entry in the manifest, the file that lists the segments in a log directory. The entry has the log's
     synced segments, start offset and known damage.
 
-    Segments are given by base offset. A later release may only append fields, with defaults.
+    Each segment is identified by its base offset. A later release may add fields only at the end of this class, and
+    they must have defaults.
     """
 
     topic_id: Uuid | None = None
@@ -59,9 +60,11 @@ class LogManifest(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """
     replay_offset: int | None = None
     is_being_merged: bool = False
-    """Whether a repair was merging another replica's batches into the log (`DamageState.is_being_merged`)."""
+    """Whether a repair was merging another replica's batches into the log when this entry was written
+    (`DamageState.is_being_merged`).
+    """
     epochs_checksum: int | None = None
-    """The checksum of the leader epochs when the log was closed; None if it was still open."""
+    """The checksum of the log's leader epochs, or None if the log was still open when this entry was written."""
     sizes: tuple[tuple[int, int], ...] = ()
     """The base offset and the size in bytes of each closed and synced segment."""
     unconfirmed_tail: UnconfirmedTail | None = None
@@ -78,10 +81,12 @@ class LogManifest(msgspec.Struct, frozen=True, array_like=True, gc=False):
     This is a saved copy of `ProducerState.confirmed_offsets`.
     """
     tombstones_due_ms: int | None = None
-    """When the last tombstone in the compacted part of the log expires; 0 if there is none, and None if unknown."""
+    """The time by which all tombstones in the compacted part of the log will have expired; 0 if there are none, and
+    None if unknown.
+    """
 
     def without_deleted(self, names: Collection[str]) -> LogManifest:
-        """Returns a copy of this entry that omits segments whose deletion or replacement was under way.
+        """Returns a copy of this entry, without the segments that were being deleted or replaced.
 
         The node may have stopped in the middle of that work. Such segments must not be reported as lost.
 
@@ -107,7 +112,8 @@ class LogManifest(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 def read_manifest(files: ReadableFiles, directory: str) -> tuple[int, dict[TopicPartition, LogManifest]]:
-    """Reads a log directory's manifest, and returns its broker epoch and each log's entry.
+    """Reads a log directory's manifest, and returns the broker epoch at which it was written, and the entry of each
+    log.
 
     A missing or damaged file counts as empty.
     """

@@ -18,10 +18,10 @@ _STATX: Final = struct.Struct("=I140xQ104x")
 
 
 def page_cache_id(path: str) -> str | None:
-    """Returns an id that stays the same as long as the file's unsynced writes cannot have been lost.
+    """Returns an id that changes whenever the file's unsynced writes may have been lost.
 
-    The id changes when the machine reboots, the file system is mounted again, or the file is replaced by a copy.
-    Returns None if the system provides no such id.
+    The id changes when the machine reboots, the file system is mounted again, or the file is modified or replaced by a
+    copy. Returns None if the system provides no such id.
     """
     try:
         with open("/proc/sys/kernel/random/boot_id", encoding="ascii") as file:

@@ -1,6 +1,6 @@
 """The sparse map from offsets to positions in one segment, and its file, NNN.index.
 
-    | relative offset int32 | position int32 |   8 bytes an entry, big-endian, both ascending
+    | relative offset int32 | position int32 |   8 bytes per entry, big-endian; both columns ascend
 
 An entry gives the file position of a batch, and that batch's last offset relative to the segment's base offset. A
 lookup finds the entry at or below an offset, and the reader scans the batches from there. So any subset of the entries
@@ -101,7 +101,7 @@ class OffsetIndex:
         return self.positions[slot - 1] if slot else 0
 
     def lookup_earlier(self, offset: int) -> int:
-        """Returns the position to start reading at for `offset`, one index entry earlier than `lookup`.
+        """Like `lookup`, but returns the position from one index entry earlier.
 
         Reading from there reaches `offset` even if one index entry is damaged.
         """

@@ -1,7 +1,7 @@
 """Limits the file descriptors that a node's segments hold.
 
-Descriptors are scarce when one process serves thousands of logs, and client connections need some too. There are two
-limits:
+Descriptors are scarce when one process serves thousands of logs, and client connections need some too. Rolled and
+active segments have separate limits:
 
 - A rolled segment opens its file when it is read. At the limit, the least recently used file is closed. Open offset
   index files count against this limit too. Reopening a segment costs a few small reads, however large the segment is.
@@ -65,13 +65,13 @@ class OpenSegments:
     def is_scarce(self) -> bool:
         """Whether the limit on open segment files is reached, so that opening one file closes another.
 
-        A reader should then release a segment's file quickly, without waiting for a client to receive the data. A file
-        cannot be closed while a reader holds it, so slow readers would push the node over the limit.
+        A reader should then release a segment's file quickly, and not hold it until a client has received the data. A
+        file cannot be closed while a reader holds it, so slow readers would push the node over the limit.
         """
         return len(self._active) >= self._active_max or len(self._segments) >= self._segments_max < SEALED_MAX
 
     def opened_active(self, segment: Reopenable) -> None:
-        """Records that the active segment of a log has opened its file."""
+        """Notes that the active segment of a log has opened its file."""
         self._active[segment] = None
         if len(self._active) > self._active_max:
             if self._on_scarce is not None:
@@ -95,7 +95,7 @@ class OpenSegments:
         segment.close_file()
 
     def use(self, segment: Releasable) -> None:
-        """Records that the segment is being read, so that its file is the last to be closed."""
+        """Notes that the segment is being read, so that its file is the last to be closed."""
         self._segments[segment] = None
         try:
             self._segments.move_to_end(segment)

@@ -1,11 +1,13 @@
-"""Creates files and folders so that, when running as root, they get the owner of their parent folder.
+"""Creates files and folders. If this process runs as root, each gets the owner of its parent folder.
 
-People run `restore`, `format`, `fsck` and even `serve` with sudo, and without this module the service's user could not
-open the files afterwards. Each file gets its owner as it is created, so an interrupted command leaves usable files too.
+People run `restore`, `format`, `fsck` and even `serve` with sudo. Without this module, the service's Unix user could
+not open the files afterwards. Each file gets its owner as it is created, so an interrupted command leaves usable files
+too.
 
 Changing owners as root is risky. The folder's owner could plant a symbolic link to someone else's file or folder, and
-so trick root into giving it away. Two rules prevent that. Only a newly created file gets an owner, never an existing
-one. And the parent folder is opened once, so the file is created in the same folder whose owner it gets.
+so trick root into handing over the link's target. Two rules prevent that. Only a newly created file gets an owner,
+never an existing one. And the parent folder is opened once, so the file is created in the same folder whose owner it
+gets.
 """
 
 from __future__ import annotations

@@ -4,8 +4,8 @@
     in the file     [========================================)
     in memory                           [======================================)
 
-Only the last entries, the tail, are in memory. Appends and readers near the end of the log need nothing else. Any other
-search finds one page of the file by binary search, and remembers that page for the next search.
+Only the last entries, the tail, are in memory. The tail is enough for appends, and for searches near the end of the
+log. Any other search finds one page of the file by binary search, and remembers that page for the next search.
 
 As the active segment's tail grows, the thread that owns the log moves entries to the file (`spill`). Like an append,
 this only writes to the page cache. A crash may lose these entries, but recovery rebuilds the indexes of every segment
@@ -16,7 +16,7 @@ because the reader then just scans the batches from an earlier entry. The search
 asks for a repair.
 
 Searches may run on any thread. A truncation makes a new index. Kafka's counterpart: AbstractIndex, which maps the file
-into memory. This module does not, because a page fault would block the event loop.
+into memory. This module avoids memory mapping, because a page fault would block the event loop.
 """
 
 from __future__ import annotations
@@ -38,8 +38,8 @@ PAGE_ENTRIES: Final = 256
 SPILL_ENTRIES: Final = 1024
 """How many index entries are written to the file at a time.
 
-The number is chosen to fill whole pages in both index files. Writing part of a page would make the kernel read the page
-first.
+The number is chosen to fill whole pages in both the offset index and the time index. Writing part of a page would make
+the kernel read the page first.
 """
 _OVERLAP: Final = 2
 """When a page of the index file is read, this many entries of each neighboring page are read with it.
@@ -63,7 +63,7 @@ class IndexedSegment(Protocol):
 
 
 class _Part(NamedTuple, Generic[Entries]):
-    """Some consecutive index entries, together with the number that the first of them has in the whole index."""
+    """Some consecutive index entries. `start` is the entry number of the first one, counted in the whole index."""
 
     start: int
     entries: Entries
@@ -121,8 +121,8 @@ class PagedIndex(Generic[Entries]):
         return self
 
     def read_all(self) -> Entries:
-        """Returns a copy of all entries, for work that reads the whole segment anyway. Raises CorruptIndexError if the
-        index file is invalid.
+        """Returns a copy of all entries. This is meant for callers that read the whole segment anyway. Raises
+        CorruptIndexError if the index file is invalid.
         """
         start, entries = self._tail_part
         entries = entries.part(0, len(entries))
@@ -224,7 +224,7 @@ class PagedIndex(Generic[Entries]):
     def write(self, *, sync: bool) -> None:
         """Brings the index file up to date.
 
-        This may run on an executor. The thread that owns the log then calls `written`.
+        This method may run on an executor. Afterwards, the thread that owns the log calls the method `written`.
         """
         start, entries = self._tail_part
         if start and self._removed_file is None:

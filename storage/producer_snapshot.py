@@ -55,7 +55,7 @@ def encode_snapshot(entries: Iterable[ProducerStateEntry]) -> bytes:
 
 
 def decode_snapshot(data: bytes, keep: Callable[[ProducerStateEntry], bool] | None = None) -> list[ProducerStateEntry]:
-    """Decodes a snapshot. Raises DecodeError if it is torn or damaged, or has another version."""
+    """Decodes a snapshot. Raises DecodeError if it is torn or damaged, or has an unsupported version."""
     start = _HEADER.size + _COUNT.size
     if len(data) < start:
         raise DecodeError(f"the producer snapshot is too short ({len(data)} bytes)")
@@ -94,7 +94,7 @@ def _entry(
 
 
 def snapshot_offsets(names: Iterable[str]) -> list[int]:
-    """Returns the offsets of the snapshots among the names, in order."""
+    """Finds the snapshot files among the file names, and returns their offsets in ascending order."""
     return sorted(int(name[:20]) for name in names if _NAME.fullmatch(name))
 
 
@@ -178,8 +178,8 @@ class ProducerSnapshots:
             self.delete(old)
 
     def mark_for_deletion(self, offset: int) -> str | None:
-        """Renames the snapshot of a deleted segment, to be removed later. Returns the snapshot's new path; None if
-        there is no such file.
+        """Marks a deleted segment's snapshot for later removal, by renaming the file. Returns the snapshot's new path;
+        None if there is no such file.
         """
         if not self._forget(offset) or not self._files.exists(self.path(offset)):
             return None

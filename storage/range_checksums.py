@@ -1,4 +1,4 @@
-"""Checksums of the bytes that a file should have, for a comparison with the bytes that are really on the disk."""
+"""Checksums of a file's expected content, used to verify the bytes that are really on the disk."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def checksum_range(position: int, data: Buffer) -> RangeChecksum:
 def is_on_disk(file: File, ranges: Iterable[RangeChecksum]) -> bool:
     """Whether the bytes on the disk match these checksums. The reads bypass the page cache.
 
-    The file must be synced, and cannot be used for other reads afterwards.
+    The file must already be synced. `file` cannot be used for other reads afterwards.
     """
     reader = read_uncached(file)
     try:

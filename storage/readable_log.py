@@ -79,8 +79,8 @@ class ReadableLog:
     last_read_offset: int | None = None
     """The offset at which the latest read began, or None. Reads at the log's end do not count.
 
-    A consumer that is stuck at a damaged batch keeps reading the same offset. So `check_last_read` checks the batches
-    at this offset.
+    A consumer that is stuck at a damaged batch keeps reading the same offset. To find such damage, `check_last_read`
+    checks the batches at this offset.
     """
     on_suspicion: Callable[[TopicPartition, int], None] | None = None
     _open_segments: OpenSegments
@@ -103,7 +103,7 @@ class ReadableLog:
         return self.config.is_compacted or self.first_dirty_offset is not None
 
     def suspect(self, offset: int) -> None:
-        """Reports the segment that contains this offset as possibly damaged, so that it gets verified."""
+        """Requests a verification of the segment that contains `offset`, because the segment may be damaged."""
         if self.on_suspicion is not None:
             segments = self.segments
             self.on_suspicion(self.topic_partition, segments[floor_of(segments, offset)].base_offset)
@@ -343,8 +343,8 @@ class ReadableLog:
         The method requests a verification of the whole segment in two cases:
 
         - The batches at that offset are damaged.
-        - The latest read was at the same offset in the previous call too. A consumer may be stuck there because of
-          damage later in its fetch response, and this method checks only the first batches.
+        - This is the second call in a row that checks the same offset. This method checks only the first batches there,
+          but a consumer may be stuck because of damage later in its fetch response.
         """
         if (offset := self.last_read_offset) is not None:
             with suppress(OSError, ApiError, StorageError):  # The readers get these errors too.
@@ -364,9 +364,9 @@ class ReadableLog:
     def _find_segments_with_aborts(self, segments: Sequence[Segment]) -> Sequence[Segment]:
         """Returns the segments that have aborted transactions, from a cache if possible.
 
-        An aborted transaction is indexed in the segment with its abort marker, which can be any segment after its
-        records. A read must therefore search all later segments. This list lets it skip those without aborted
-        transactions.
+        An aborted transaction is indexed in the segment that holds its abort marker. That segment can come long after
+        the transaction's records. A read must therefore search all later segments. With this list, the read skips
+        segments without aborted transactions.
         """
         version = self._open_segments.aborts_version
         known_segments, known_version, found = self._with_aborts
@@ -376,7 +376,7 @@ class ReadableLog:
         return found
 
     def aborted_in(self, log_slice: LogSlice, start_offset: int, *, wait: bool = True) -> list[AbortedTransaction]:
-        """Returns the aborted transactions with records in the slice, from `start_offset` on.
+        """Returns the aborted transactions that have records between `start_offset` and the end of the slice.
 
         The lookup uses the segments from the time when the slice was read, not the log's current segments. Compaction
         may have removed aborted records since then, along with their index entries, but the slice still contains those

@@ -16,8 +16,8 @@ from storage.log import Log
 from storage.producer_entry import TRANSACTION_VERSION_UNKNOWN, VERIFIED_BY_LEADER, CommitMarker, TransactionBoundary
 
 _SINGLE_WRITES_MAX: Final = 16
-"""The most batches that a follower appends one by one. If a fetch has more, appending them together with one write is
-cheaper.
+"""The maximum number of batches that a follower appends one by one. If a fetch response has more, a single write for
+all of them is cheaper.
 """
 
 
@@ -27,7 +27,8 @@ def append_replicated(log: Log, records: Buffer, leader_epoch: int, now_ms: int)
     Every batch must be intact, complete, in `leader_epoch`, and next in offset order. Otherwise the function appends
     nothing and returns None.
 
-    The function may leave valid batches for the caller to append with `Log.append_as_follower`:
+    Even if all batches are valid, the function may leave some unappended. The caller must append those with
+    `Log.append_as_follower`:
 
     - If there are more than `_SINGLE_WRITES_MAX` batches, it leaves all of them and returns 0.
     - Otherwise it stops at the first batch that the fast path cannot handle, such as an abort marker.

@@ -3,8 +3,8 @@
 Each log directory holds some space in reserve, in a placeholder file. When a write finds the disk full, the wrapper
 shrinks that file and repeats the write.
 
-The space is released in small steps. Otherwise, the program that has filled the disk might take the space that is left
-over. How much of the reserve a write may use depends on the file:
+The space is released in small steps. If more were released than a write needs, the program that has filled the disk
+might take the surplus. How much of the reserve a write may use depends on the file:
 
 - The metadata log and the directory's checkpoints are essential, and may use the whole reserve.
 - Indexes and the other small files of partitions may use half.
@@ -28,9 +28,9 @@ T = TypeVar("T")
 
 _METADATA_LOG: Final = f"{METADATA_TOPIC_NAME}-0/"
 _STEP_BYTES: Final = 16 << 10
-"""A margin that is added to the size of a write, when reserved disk space is released for that write.
+"""How much reserved disk space is released for a write, in addition to the write's own size.
 
-The margin is needed because file systems allocate whole blocks, and also need space for their metadata.
+This margin is needed because file systems allocate whole blocks, and also need space for their metadata.
 """
 
 

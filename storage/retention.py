@@ -9,8 +9,8 @@ Three rules apply in order:
 A segment's age comes from its largest timestamp or, if it has none, from the file's modification time. So a record with
 a future timestamp keeps its segment and all later ones from expiring (KAFKA-18929).
 
-Rules 2 and 3 can also delete a non-empty active segment, and the log then rolls first. Rule 1 does that only on a full
-disk.
+Rules 2 and 3 can also delete a non-empty active segment, and the log then rolls first. Rule 1 deletes such a segment
+only on a full disk.
 
 In a tiered log, rules 2 and 3 use local.retention.bytes and local.retention.ms, and delete only segments that are in
 remote storage. Kafka's counterpart: UnifiedLog.deleteOldSegments.
@@ -28,7 +28,7 @@ from storage.segment import Segment
 logger = logging.getLogger(__name__)
 
 _CLOCKS_APART_MS: Final = 3_600_000
-"""Retention logs a warning if a record's timestamp is more than this far in the future. A smaller difference counts as
+"""A warning is logged if a record's timestamp is more than this far in the future. A smaller difference counts as
 ordinary clock skew.
 """
 EXPIRY_PERIODS: Final = 10
@@ -48,10 +48,11 @@ def count_deletable(
     tiered_end_offset: int | None = None,
     most: int | None = None,
 ) -> int:
-    """Returns how many of the first segments may be deleted. This may read time indexes, and works on any thread.
+    """Returns how many segments may be deleted from the start of the log. This may read time indexes, and can run on
+    any thread.
 
-    If `tiered_end_offset` is given, the local retention settings apply, and only segments below that offset count.
-    Counting stops at `most`.
+    If `tiered_end_offset` is given, the local retention settings apply, and only segments below that offset may be
+    deleted. The result never exceeds `most`.
     """
 
     def count_prefix(rest: Sequence[Segment], rule: Rule) -> int:
@@ -78,11 +79,11 @@ def count_deletable(
 def expiry_period(segment: Segment, config: LogConfig) -> int:
     """Returns the number of the time period that contains the segment's largest timestamp.
 
-    Each period lasts a tenth of retention.ms. Segments of the same period expire at about the same time.
+    Each period lasts a tenth of retention.ms. Segments in the same period expire at about the same time.
 
     A segment expires only when its newest record does, so merging segments delays the expiry of their older records. To
-    limit that delay, compaction merges only segments of the same period. Kafka has no such rule, and keeps merging
-    newer segments into the oldest one. So in Kafka, the old keys of a small `compact,delete` topic never expire.
+    limit that delay, compaction merges only segments in the same period. Kafka has no such rule, and keeps merging
+    newer segments into the oldest one. So in Kafka, the old records of a small `compact,delete` topic never expire.
     """
     if not config.deletes_old_segments or config.retention_ms < 0:
         return 0

@@ -1,9 +1,9 @@
 """Reads a producer's recent batches from the log, to recognize retries of batches that are not in the producer
 snapshot.
 
-A producer may have five unacknowledged batches when a node stops, and retries them all. But the snapshot describes only
-the producer's last batch. Apache Kafka rejects a retry of any of the earlier four batches as out of order. That error
-is fatal to librdkafka, and makes the Java producer write those batches again in a new epoch.
+A producer may have five unacknowledged batches when a node stops, and will then retry them all. But the snapshot
+describes only the producer's last batch. Apache Kafka rejects a retry of any of the earlier four batches as out of
+order. That error is fatal to librdkafka, and makes the Java producer write those batches again in a new epoch.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from storage.readable_log import floor_of
 from storage.segment import Segment
 
 SEARCHED_BYTES_MAX: Final = 32 << 20
-"""How many log bytes are searched, at most, to find the original of a retried batch.
+"""The maximum number of log bytes to search for the original of a retried batch.
 
 A limit is needed because appends wait during the search. A short search is enough, because a producer's in-flight
 batches lie close to each other in the log.
@@ -33,7 +33,8 @@ It stands for the work of decoding the batch, and so also bounds the time for a 
 
 
 def load_earlier_batches(entry: ProducerStateEntry, retry: RecordBatch, segments: Sequence[Segment]) -> None:
-    """Adds a producer's earlier batches from the log to `entry`, so that `retry` can be recognized as a duplicate.
+    """Finds a producer's earlier batches in the log and adds them to `entry`, so that `retry` can be recognized as a
+    duplicate.
 
     The search goes backwards, and stops at the original of `retry` or when `entry` holds five batches. No part of the
     log is read twice.
@@ -61,8 +62,8 @@ def load_earlier_batches(entry: ProducerStateEntry, retry: RecordBatch, segments
 def find_timestamp(batch: BatchMetadata, segments: Sequence[Segment]) -> int:
     """Returns the timestamp of an appended batch, for the response to a producer that has sent the batch again.
 
-    A producer snapshot does not store this timestamp. So if `batch` came from a snapshot, this reads the log, and
-    returns NO_TIMESTAMP if the batch is no longer there.
+    A producer snapshot does not store this timestamp. So if `batch` came from a snapshot, this function reads the log.
+    It returns NO_TIMESTAMP if the batch is no longer there.
     """
     if batch.timestamp != NO_TIMESTAMP or batch.first_offset < segments[0].base_offset:
         return batch.timestamp

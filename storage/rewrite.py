@@ -1,9 +1,9 @@
 """Makes sure that the data found by log recovery is really on disk, even if an earlier sync has failed.
 
-When a sync fails, Linux marks the pages as clean and keeps them in the page cache. They can still be read, even by a
-new process, and every later sync succeeds without writing them. They are gone after the next reboot. A process can be
-killed after a sync fails, but before it records the failure. So only a clean shutdown rules out a failed sync. After
-any other stop, the data beyond the recovery point goes through these steps:
+When a sync fails, Linux marks the pages as clean and keeps them in the page cache. The pages can still be read, even by
+a new process, and every later sync succeeds without writing them. Their data is gone after the next reboot. A process
+can be killed after a sync fails, but before it records the failure. So only a clean shutdown rules out a failed sync.
+After any other stop, the data beyond the recovery point goes through these steps:
 
 1. The data is written again in place. That is cheap, needs no space, and is enough on XFS and Btrfs.
 2. The data is synced, and read back from the disk, bypassing the page cache. This check is needed on ext4. Even after
@@ -67,7 +67,7 @@ class CheckBudget:
 
     The node reads data back after crash recovery, to verify that the data is on the disk.
 
-    Threads share the budget without a lock. At worst, a race lets one more log be checked.
+    Threads share the budget without a lock. At worst, a race lets the node check one log more than the budget allows.
     """
 
     def __init__(self, size: int, *, may_have_failed_sync: bool = False) -> None:
@@ -108,8 +108,8 @@ def choose_check_budget(files: Files, log_dir: str) -> CheckBudget:
 def withdraw_run_state(files: Files, log_dir: str) -> None:
     """Records that unsynced writes may have been lost, for example because a write to the disk has failed.
 
-    This deletes the node's run state file (broker/node/run_state.py). Without that file, the next start assumes such a
-    loss.
+    This deletes the node's run state file (broker/node/run_state.py). Without that file, the node assumes at its next
+    start that unsynced writes may be lost.
     """
     with suppress(FileNotFoundError):
         files.remove(f"{log_dir}/{RUN_STATE}")
@@ -161,11 +161,11 @@ class RewrittenData:
         self._small_files: list[str] = []
         """The names of the rewritten files other than segments.
 
-        They are not paths, because the log's folder may be renamed.
+        Names are stored instead of paths, because the log's folder may be renamed.
         """
         self._size = 0
         self._is_refused = False
-        """Whether a full disk has prevented recovered data from being rewritten in place or synced."""
+        """Whether a full disk has made a rewrite or a sync of the recovered data fail."""
 
     @property
     def is_empty(self) -> bool:
@@ -174,7 +174,7 @@ class RewrittenData:
     def rewrite_batches(self, segment: Segment, position: int, data: Buffer) -> None:
         """Writes recovered batches again in place, and remembers their checksum.
 
-        `data` must be the very bytes that the caller has read and checked. Do not read them again: the page cache may
+        `data` must be the same bytes that the caller has read and checked. Do not read them again: the page cache may
         have dropped them meanwhile, and the disk may have different bytes.
         """
         if not segment.rewritten:
@@ -211,7 +211,7 @@ class RewrittenData:
             self._is_refused = True
 
     def check_or_copy(self, directory: str, budget: CheckBudget) -> None:
-        """Syncs the rewritten data, reads it back, and replaces any file that does not match with a copy.
+        """Syncs the rewritten data and reads it back. If the disk has different data, the file is replaced with a copy.
 
         The log must not be in use yet. Does nothing if `budget` does not allow reading that much data. Raises OSError.
         """
@@ -335,7 +335,7 @@ def _replace(files: Files, path: str, copy: str, ranges: Sequence[RangeChecksum]
 def _keep_modified_time(files: Files, path: str, modified_ms: int) -> None:
     """Restores a file's modification time, which retention and producer expiry rely on.
 
-    Errors are ignored, since only the file's owner may set the time.
+    Errors are ignored. Setting the time fails if another user owns the file.
     """
     with suppress(OSError):
         files.set_modified_ms(path, modified_ms)

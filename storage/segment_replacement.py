@@ -88,8 +88,8 @@ class SegmentReplacement:
         return wait
 
     def finish(self, now_ms: int) -> None:
-        """Runs all remaining steps synchronously. This is safe even while an executor is still running the previous
-        step's job.
+        """Runs all remaining steps synchronously. This is safe even while an executor is still running the job that
+        `advance` last returned.
         """
         wait: Wait | None = self._wait
         while wait is not None:
@@ -140,8 +140,8 @@ class SegmentReplacement:
 
 
 def load_cleaned(log: Log, base_offset: int, size: int) -> Segment:
-    """Loads the segment at `base_offset` that compaction or a repair has written as `.cleaned` files. This reads files,
-    so run it on an executor. Raises OSError, or CorruptIndexError for invalid indexes.
+    """Loads a new segment from the `.cleaned` files that compaction or a repair has written. This reads files, so run
+    it on an executor. Raises OSError, or CorruptIndexError for invalid indexes.
     """
     segment = log.segment_at(base_offset, size)
     segment.ending = CLEANED

@@ -109,7 +109,7 @@ class TimeIndex:
 
     @property
     def last_entry(self) -> tuple[int, int]:
-        """The last (timestamp, offset), or (-1, base offset) if there is none."""
+        """The index's last entry, as (timestamp, offset). For an empty index, this is (-1, base offset)."""
         if not self.timestamps:
             return NO_TIMESTAMP, self.base_offset
         return self.timestamps[-1], self.base_offset + self.relative_offsets[-1]

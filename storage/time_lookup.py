@@ -71,7 +71,7 @@ def largest_from(segments: Sequence[Segment], start_offset: int, max_decompresse
     """Returns the largest timestamp of the records from `start_offset` on.
 
     Normally the time indexes have the answer. But a segment's largest timestamp may belong to a record before
-    `start_offset`, and only then are its batches read.
+    `start_offset`, and only in that case are the segment's batches read.
     """
     largest = NO_TIMESTAMP
     for segment, following in zip(segments, [*segments[1:], None], strict=True):
@@ -98,8 +98,8 @@ def _batch_start(segment: Segment, offset: int) -> int:
 def first_with_largest(
     segments: Sequence[Segment], start_offset: int, max_decompressed_bytes: int
 ) -> TimestampAndOffset | None:
-    """Finds the first record with the largest timestamp, from `start_offset` on. Kafka differs: it also considers
-    records before `start_offset`.
+    """Among the records from `start_offset` on, finds the first one with the largest timestamp. Kafka differs: it also
+    considers records before `start_offset`.
 
     If no record has a timestamp, all timestamps are -1, and the result is the first record.
     """

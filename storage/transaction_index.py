@@ -2,10 +2,10 @@
 
     | version int16 = 0 | producer id int64 | first offset int64 | last offset int64 | last stable offset int64 |
 
-Entries have 34 bytes, are big-endian, and are sorted by last offset, which is the offset of the abort marker. An entry
-is stored with the marker's segment, even if its transaction began in an earlier segment. `last stable offset` is the
-log's last stable offset just after the marker. If it is 100, for example, all transactions that began below offset 100
-had ended by then. So a search for the aborted transactions below offset 100 can stop at this entry.
+Each entry is 34 bytes long and big-endian. Entries are sorted by last offset, which is the offset of the abort marker.
+An entry is stored with the marker's segment, even if its transaction began in an earlier segment. `last stable offset`
+is the log's last stable offset just after the marker. If it is 100, for example, all transactions that began below
+offset 100 had ended by then. So a search for the aborted transactions below offset 100 can stop at this entry.
 
 The file exists only if the segment has an aborted transaction. Each entry is written when its transaction is aborted.
 Kafka's counterpart: TransactionIndex, AbortedTxn; KIP-98.
@@ -112,9 +112,10 @@ def encode(entries: Iterable[AbortedTransaction]) -> bytes:
 def collect(
     entries: Sequence[AbortedTransaction], fetch_offset: int, upper_bound_offset: int
 ) -> tuple[list[AbortedTransaction], bool]:
-    """Returns the aborted transactions that overlap [fetch_offset, upper_bound_offset), and a flag.
+    """Returns the aborted transactions that overlap [fetch_offset, upper_bound_offset), and whether that list is
+    complete.
 
-    The flag is True if the list is complete, so that later segments need not be searched.
+    If the list is complete, later segments need not be searched.
     """
     found = []
     for index in range(bisect_left(entries, fetch_offset, key=_LAST_OFFSET), len(entries)):

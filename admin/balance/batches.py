@@ -12,9 +12,11 @@ from admin.balance.observe import free_bytes
 from client.log_dirs import Directory
 
 PARTITIONS_MAX: Final = 200
-"""The most partitions in one batch of moves. This limits the controller's work and the throttle settings' length."""
+"""The maximum number of partitions in one batch of moves. This limits the controller's work, and the length of the
+settings that list the throttled replicas.
+"""
 SMALL_BYTES: Final = 1_000_000
-"""Moves of partitions below this size do not count towards a broker's limit of concurrent moves.
+"""If a partition is smaller than this, its move does not count towards a broker's limit of concurrent moves.
 
 One fetch is enough to copy such a partition.
 """
@@ -53,7 +55,7 @@ def next_batch(moves: Moves, disks: Mapping[tuple[int, str], Disk], per_broker: 
 
     The smallest partitions go first, for two reasons:
 
-    - A batch then has moves of similar size, so it seldom waits for a single large one.
+    - A batch then has moves of similar size, so the batch is seldom held up by a single large move.
     - Small partitions are quick to copy. So when a dead broker is replaced, most partitions are fully replicated soon.
     """
     added: Counter[Disk] = Counter()

@@ -33,11 +33,12 @@ T = TypeVar("T")
 
 POLL_S: Final = 1.0
 ROUNDS_MAX: Final = 10
-"""The most times that `rebalance` or `decommission` makes a new plan because the cluster changed during the moves."""
+"""The maximum number of plans that one `rebalance` or `decommission` executes. A new plan is needed if the cluster
+changes during the moves."""
 PROPAGATION_S: Final = 15.0
 """How long the brokers may take to report the result of a move."""
 DELETION_S: Final = 120.0
-"""How long to wait for disk space to be freed after moves.
+"""How long to wait for disk space to be freed after replicas have moved.
 
 Brokers delete the old replicas after file.delete.delay.ms, 60 s by default.
 """
@@ -65,8 +66,8 @@ class Reporter(NamedTuple):
 def retry(client: Client, attempt: Callable[[], T]) -> T:
     """Calls `attempt`, which must be idempotent, and calls it again after a retriable error.
 
-    Unlike `Client.retry`, it also retries after REQUEST_TIMED_OUT and UNKNOWN_TOPIC_OR_PARTITION. The second error
-    occurs if a topic is deleted after `attempt` has listed the topics.
+    Unlike `Client.retry`, it also retries after REQUEST_TIMED_OUT and UNKNOWN_TOPIC_OR_PARTITION.
+    UNKNOWN_TOPIC_OR_PARTITION occurs if a topic is deleted after `attempt` has listed the topics.
     """
 
     def wrapped() -> T:
@@ -107,7 +108,7 @@ class Executor:
         return found._replace(layout=Layout(found.layout.brokers, partitions))
 
     def remove_throttles(self, topics: Collection[str] | None = None) -> None:
-        """Removes the throttles that no running move needs, including any left by an earlier run of the command.
+        """Removes all throttles that the moves in progress do not need, even those from an earlier run of the command.
 
         A throttle has two parts: a rate limit in each broker's settings, and a list of throttled replicas in each
         topic's settings. If a broker is down, its rate limit remains until a later run removes it. The leftover limit
@@ -182,10 +183,10 @@ class Executor:
             self.remove_throttles()
 
     def _next_batch(self, moves: Moves) -> Moves:
-        """Returns the next moves that fit on the disks. If none fits, waits for space, and finally raises MoveError.
+        """Returns the next moves that fit on the disks. If none fits, waits for space, and raises MoveError on timeout.
 
         While moves run, a disk may fill up beyond `max_disk_usage`, to halfway between that value and 100%. For
-        example, if `max_disk_usage` is 80%, a disk may fill up to 90%.
+        example, if `max_disk_usage` is 80%, a disk may become 90% full.
         """
         until = time.monotonic() + DELETION_S
         limit = (1 + self._max_disk_usage) / 2
@@ -277,7 +278,7 @@ class Executor:
     def _elect(self, partitions: Collection[TopicPartition]) -> None:
         """Elects the preferred leaders.
 
-        If one cannot lead yet, the controller's periodic election will elect it later.
+        If a preferred replica cannot lead yet, the controller's periodic election will elect it later.
         """
         client = self._client
         _, refused = retry(client, lambda: elect_leaders(client, partitions)) if partitions else ([], {})

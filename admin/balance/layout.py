@@ -1,4 +1,4 @@
-"""The planner's input and output: where the replicas are, and how they move."""
+"""The input and output of planning replica moves: where the replicas are, and where they should go."""
 
 from __future__ import annotations
 
@@ -25,8 +25,8 @@ class LogDir(NamedTuple):
     is_full: bool = False
     """Whether the directory rejects writes for lack of space.
 
-    A full directory always has negative `free_bytes`. Its replicas may have fallen behind their leaders, and will grow
-    when they catch up. `free_bytes` counts this future growth as space that is already used.
+    The replicas in a full directory may have fallen behind their leaders, and will grow when they catch up.
+    `free_bytes` counts this future growth as space that is already used, and is always negative for a full directory.
     """
 
     @property
@@ -54,7 +54,7 @@ class Broker(NamedTuple):
 class Partition(NamedTuple):
     replicas: Sequence[int]
     directories: Mapping[int, str]
-    """The log directory of each replica, by broker id. A replica that its broker does not report has no entry."""
+    """The log directory of each replica, by broker id. There is no entry if the broker does not report the replica."""
     size: int
     """The size of the partition's largest replica, in bytes."""
     leader: int | None
@@ -66,7 +66,7 @@ class Partition(NamedTuple):
 
 class Layout(NamedTuple):
     brokers: Mapping[int, Broker]
-    """The registered brokers. A partition can also name a broker that was unregistered."""
+    """The registered brokers. A partition's replica list may also include brokers that are no longer registered."""
     partitions: Mapping[TopicPartition, Partition]
 
     @property
@@ -122,7 +122,8 @@ def broker_loads(layout: Layout) -> dict[int, Load]:
 
 
 def count_loads(brokers: Iterable[int], partitions: Iterable[tuple[Sequence[int], int | None, int]]) -> dict[int, Load]:
-    """Returns the load of `brokers` and of all others with a replica. A partition is (replicas, leader, size)."""
+    """Returns the load of each broker that is in `brokers` or has a replica. Each item of `partitions` is (replicas,
+    leader, size)."""
     loads = {broker: Load() for broker in brokers}
     for replicas, leader, size in partitions:
         for broker in replicas:

@@ -1,7 +1,8 @@
 """Evens out the preferred leaders, within each topic and then overall, by reordering replica lists. No data moves.
 
-A broker with too many leaderships may share no partition with a broker that has too few. So a breadth-first search
-finds a chain of brokers in which each broker passes one leadership to the next.
+A broker with too many leaderships may share no partition with a broker that has too few. A leadership then cannot pass
+directly between them. So a breadth-first search finds a chain of brokers, each of which passes one leadership to the
+next.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ def balance_leaders(
 ) -> None:
     """Evens out preferred leaders by reordering the replica lists of the `changeable` partitions in place.
 
-    Only `brokers` gain or lose leaderships.
+    A broker that is not in `brokers` neither gains nor loses leaderships.
     """
     totals = dict.fromkeys(sorted(brokers), 0)
     by_topic: defaultdict[int, dict[int, int]] = defaultdict(lambda: dict.fromkeys(totals, 0))
@@ -73,10 +74,10 @@ class _Search:
         totals: dict[int, int],
         is_allowed: Callable[[int, int], bool],
     ) -> None:
-        """Prepares a search that evens out how many of the `partitions` each broker leads.
+        """Prepares a search that evens out `counts` by changing the preferred leaders of `partitions`.
 
-        `counts` says how many of the `partitions` each broker leads now, by broker id. `totals` says how many
-        partitions each broker leads across all topics, and is used to break ties.
+        `counts` says how many partitions each broker leads, either in one topic or in all topics. `totals` always
+        covers all topics, and is used to break ties.
         """
         self._replicas, self._counts, self._totals, self._is_allowed = replicas, counts, totals, is_allowed
         self._shared: defaultdict[int, defaultdict[int, dict[int, None]]] = defaultdict(lambda: defaultdict(dict))

@@ -1,4 +1,4 @@
-"""Reads the planner's input from any cluster, through Kafka's admin API."""
+"""Reads the state needed to plan replica moves. Uses Kafka's admin API, and so works with any cluster."""
 
 from __future__ import annotations
 
@@ -26,11 +26,11 @@ class Observation(NamedTuple):
     running: Moves
     """The moves in progress, including the ones of other tools."""
     out_of_sync: set[TopicPartition]
-    """The partitions with an out-of-sync replica. Replicas on a full disk are ignored."""
+    """The partitions with an out-of-sync replica. A replica on a full disk does not count as out of sync."""
     hidden_topics: set[str]
     """The topics that have replicas on the brokers' disks, but are missing from the Metadata response.
 
-    Either the user may not describe them, or they were just deleted.
+    Either the user has no permission to describe these topics, or they were just deleted.
     """
 
     @property

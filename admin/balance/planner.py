@@ -107,7 +107,7 @@ def _why_unusable(broker: Broker) -> str:
 
 
 class _Planner:
-    """The replica assignment that a plan changes step by step.
+    """Builds a plan by changing a copy of the replica assignment step by step.
 
     Partitions are referred to by their index in a list that is sorted by size, smallest first.
     """
@@ -184,7 +184,7 @@ class _Planner:
     # Balancing.
 
     def spread(self, changeable: Iterable[int]) -> bool:
-        """If two replicas of a partition share a machine or rack, moves one of them to another broker.
+        """If two replicas of a partition share a machine or rack, moves one of the two replicas to another broker.
 
         Returns whether any replica moved.
         """
@@ -322,8 +322,8 @@ class _Planner:
     def demote_full_replicas(self) -> None:
         """Reorders the replica list of each moved partition whose preferred leader has a full disk.
 
-        Each move ends with a preferred leader election, and a leader with a full disk would reject writes. So a replica
-        in a usable log directory becomes the preferred leader, if there is one.
+        Each move ends with a preferred leader election, and a leader with a full disk would reject writes. So if the
+        partition has a replica in a usable log directory, that replica becomes the preferred leader.
         """
         for partition, replicas in enumerate(self._replicas):
             is_moved = self.is_reassigned(partition) or self._paths[partition] != self.partitions[partition].directories

@@ -1,4 +1,4 @@
-"""Plans a reassignment that spreads all replicas evenly over the given brokers and moves as few as possible.
+"""Plans a reassignment that spreads all replicas evenly over the given brokers, with as few moves as possible.
 
 Replicas that must move go to the brokers with the fewest replicas. Then further replicas move from the fullest brokers
 to the emptiest. A partition's replicas stay on different machines and racks where possible. Finally, replica lists are
@@ -61,7 +61,7 @@ class _Planner:
     def keep(self, partition: TopicPartition, present: Sequence[int], count: int) -> None:
         """Creates a partition's new replica list, of length `count`.
 
-        The `present` replicas stay in it where possible, and placeholders fill the other positions.
+        The `present` replicas stay in the list where possible, and placeholders fill the other positions.
         """
         staying = [broker for broker in present if broker in self._load]
         while len(staying) > count:
@@ -78,9 +78,10 @@ class _Planner:
             self._add(partition, broker)
 
     def fill(self, partition: TopicPartition) -> None:
-        """Assigns each missing replica to the least loaded broker.
+        """Replaces each placeholder in the partition's new replica list with a broker.
 
-        It prefers a machine and a rack that the partition does not use yet.
+        Brokers on a machine and a rack that the partition does not use yet are preferred. Among equally suitable
+        brokers, the one with the fewest replicas is chosen.
         """
         replicas = self.assignment[partition]
         while _HOLE in replicas:
@@ -97,7 +98,9 @@ class _Planner:
             self._add(partition, best)
 
     def level(self) -> None:
-        """Moves replicas from the fullest brokers to the emptiest, until their counts differ by at most one."""
+        """Moves replicas from the fullest brokers to the emptiest, until the brokers' replica counts differ by at most
+        one.
+        """
         has_moved = True
         while has_moved:
             order = sorted(self._load, key=lambda broker: self._load[broker])

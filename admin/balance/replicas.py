@@ -1,6 +1,6 @@
 """Evens out replicas among bins: the brokers of a cluster, or the log directories of a broker.
 
-The search has three goals, in order of priority:
+The balancer searches for replica moves. The search has three goals, in order of priority:
 
 1. All bins have about the same number of bytes.
 2. All bins have about the same number of replicas of each topic.
@@ -27,16 +27,20 @@ from itertools import islice
 from typing import Final
 
 MIN_BAND_BYTES: Final = 1_000_000
-"""Size differences between brokers or directories below this many bytes never justify a move."""
+"""If two brokers or log directories differ in size by less than this many bytes, the difference never justifies a
+move.
+"""
 MIN_GAIN: Final = 0.05
-"""How much a move must improve the size balance to be worthwhile, as a fraction of the bytes that the move copies."""
+"""The minimum improvement in size balance that makes a move worthwhile. It is given as a fraction of the bytes that the
+move copies.
+"""
 SWAP_CANDIDATES: Final = 24
 """When the balancer looks for two replicas to swap between two brokers or directories, it tries at most this many
 replicas on each side.
 """
 
 Transfer = Callable[[int, int, int], int]
-"""A function `(source, target, limit)` that moves up to `limit` replicas between two brokers or directories.
+"""A function `(source, target, limit)` that moves up to `limit` replicas from one broker or log directory to another.
 
 It returns how many it moved.
 """
@@ -110,9 +114,9 @@ class ReplicaBalancer:
     ) -> None:
         """Evens out `loads` by calling `transfer(source, target)` repeatedly.
 
-        The source is the fullest broker or directory, and the target the emptiest. If a transfer fails, the next
-        emptiest target is tried. `are_apart(source, target)` says whether the two loads differ enough for a transfer.
-        The loop ends when no such pair is left to try.
+        The source is the fullest broker or directory, and the target is the emptiest. If a transfer fails, the other
+        targets are tried, emptiest first. `are_apart(source, target)` says whether the two loads differ enough for a
+        transfer. The loop ends when no such pair is left to try.
         """
         sources = list(self._bins)
         failed: set[tuple[int, int]] = set()
@@ -219,7 +223,9 @@ class ReplicaBalancer:
         return counts[source] > counts[target]
 
     def _allowed_bytes(self, source: int, target: int) -> int:
-        """Returns how many bytes can move between two brokers or directories without making them less balanced."""
+        """Returns how many bytes can move from `source` to `target` without worsening their balance. Both are brokers,
+        or both are log directories.
+        """
         of_source, of_target = self._excess[source], self._excess[target]
         return max(0, of_source - of_target, min(of_source + self._band, self._band - of_target))
 
@@ -311,10 +317,10 @@ class ReplicaBalancer:
 
 
 def allowed_difference(total: int, bins: int, tolerance: float) -> int:
-    """Returns the largest difference between two bins' counts that is still considered even.
+    """Returns how much the replica or leader counts of two bins may differ and still be considered balanced.
 
-    A bin is a broker or a log directory, and the counts are of replicas or leaders. For example, 300 replicas in 3 bins
-    have a mean of 100, so a `tolerance` of 0.1 allows a difference of 10. The result is at least 1.
+    A bin is a broker or a log directory. For example, 300 replicas in 3 bins have a mean of 100, so a `tolerance` of
+    0.1 allows a difference of 10. The result is at least 1.
     """
     return max(int(tolerance * total / bins), 1)
 

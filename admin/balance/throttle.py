@@ -49,7 +49,7 @@ Copies = Mapping[TopicPartition, tuple[Collection[int], Collection[int]]]
 """The copies that a reassignment makes: for each partition, (brokers that send data, brokers that receive it)."""
 
 PROPAGATION_S: Final = 1.0
-"""How long to wait until all brokers have learned that the controller has removed a throttle."""
+"""The time allowed for all brokers to learn that the controller has removed a throttle."""
 _OF_TOPIC: Final = 1
 _OF_BROKER: Final = 2
 """The DescribeConfigs `config_source` of a value that was set for one specific broker."""
@@ -106,7 +106,7 @@ def add(client: Client, moves: Moves, rate: int) -> set[int]:
     """Throttles the moves to `rate` bytes per second. Safe to repeat.
 
     Throttle settings that a user has made are not changed. If a user has set a rate on a broker, that rate applies
-    there instead of `rate`. The result has the ids of these brokers.
+    there instead of `rate`. Returns the ids of the brokers that have such a rate.
 
     Raises UnreachableError if the call must be retried.
     """
@@ -156,7 +156,7 @@ def change_rate(client: Client, rate: int | None) -> None:
 
 
 def topics_with_own_lists(client: Client, topics: Collection[str]) -> set[str]:
-    """Returns the topics whose throttled replicas were set by a user or another tool."""
+    """Returns the topics whose lists of throttled replicas were set by a user or another tool."""
     found = _lists(client, set(topics).intersection(topic_names(client)))
     return {topic for topic, lists in found.items() if any(lists) and not lists.is_marked}
 
@@ -267,7 +267,7 @@ def _unneeded_throttles(
 
 
 def why_left(broker: int) -> str:
-    """Returns the message for a broker that keeps its throttle because it is down."""
+    """Returns a text that tells the user that a broker is down, and so keeps its throttle."""
     unset = command("config", "unset", "broker", str(broker), *RATES)
     return f"it is offline, and keeps its throttle. Remove that once it is back: {unset}"
 

@@ -1,6 +1,6 @@
-"""Decides when `cluster rebalance --watch` acts, so that replicas do not move back and forth. Pure.
+"""Decides when `cluster rebalance --watch` acts, so that replicas do not move back and forth. Does no I/O.
 
-The command acts only if three periodic checks in a row find something to move. A partition that has moved is left alone
+The command acts only if three periodic checks in a row find replicas to move. A partition that has moved is left alone
 for the next 60 checks. The command pauses while a broker is down or other moves are running.
 """
 
@@ -15,10 +15,10 @@ from protocol.ids import TopicPartition
 CHECKS: Final = 3
 """How many checks in a row must find something to move before `rebalance --watch` acts.
 
-One check is not enough, because sizes jump whenever retention deletes a segment.
+One check is not enough, because partition sizes drop suddenly whenever retention deletes a segment.
 """
 COOLDOWN_CHECKS: Final = 60
-"""After `rebalance --watch` has copied a partition, it does not move that partition for this many periodic checks."""
+"""The number of periodic checks during which `rebalance --watch` leaves a partition alone after moving its data."""
 
 
 class WatchPolicy:

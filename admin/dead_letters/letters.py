@@ -6,7 +6,8 @@ expire, and they cannot express that only the dead letters from a certain period
 
 A progress topic's name begins with the group's name. So a prefix ACL can give an application access to its own progress
 topic and to no other. In release 0.4.0, all groups shared one progress topic, and some users still have ACLs only for
-the shared topic. So the code reads and writes both topics, and skips a topic that the user may not access.
+that shared topic. So this module reads and writes both the group's own topic and the shared topic. It skips a topic
+that the user may not access.
 """
 
 from __future__ import annotations
@@ -55,7 +56,7 @@ class DeadLetter(NamedTuple):
     deliveries: str
     cause: str
     value_missing: str | None
-    """If the broker could not copy the original record's value into the dead letter, the reason."""
+    """Why the broker could not copy the original record's value into the dead letter, or None if nothing failed."""
 
     @property
     def has_copy(self) -> bool:
@@ -108,15 +109,15 @@ class _Progress(msgspec.Struct):
     """The highest timestamp among the dead letters that have been read.
 
     After the dead letter topic is truncated, new dead letters can reuse offsets that `ranges` marks as replayed. The
-    new dead letters can be recognized by their timestamps, which are above `newest_ms`. They are replayed despite
-    `ranges`.
+    new dead letters can be recognized by their timestamps, which are above `newest_ms`. They are replayed even if their
+    offsets are in `ranges`.
     """
 
 
 def name_progress_topic(group: str) -> str:
     """Returns the name of the topic that stores a group's replay progress, such as `orders-barnabas-replays`.
 
-    A hash of the group's name is added wherever the topics of two groups could collide:
+    To keep the topics of two groups from colliding, the topic name includes a hash of the group's name in these cases:
 
     - The group's name is too long for a topic name, or has characters that a topic name cannot have.
     - The group's name has an underscore. Kafka does not allow both `a_b` and `a.b` as topics.
@@ -146,8 +147,8 @@ class DeadLetterQueue:
         self.offsets = log_ranges(client, name)
         """The offset range of each partition of the dead letter topic, read once when this object is created.
 
-        If a replayed record fails again, its new dead letter is beyond this range. So one run never replays a record
-        twice.
+        If a replayed record fails again, its new dead letter is beyond this range. So this object never replays a
+        record twice.
         """
         if not self.offsets:
             raise ClientError(f"The dead letter topic {name} of group {group} does not exist")
@@ -165,7 +166,7 @@ class DeadLetterQueue:
         A topic is dropped from the list if access to it is denied.
         """
         self._stored: dict[str, dict[TopicPartition, _Progress]] = {}
-        """The replay progress that was loaded at the start, for each progress topic that exists."""
+        """The replay progress that this object has loaded, by progress topic. Topics that do not exist are left out."""
         self._use_progress_topics(self._load_progress)
 
     def unfinished(self) -> Iterator[DeadLetter]:
@@ -194,7 +195,7 @@ class DeadLetterQueue:
         return sorted(filter(None, found), key=lambda each: (each.record.timestamp, each.record.offset), reverse=True)
 
     def _key(self, partition: TopicPartition) -> bytes:
-        """Returns the record key under which the replay progress is stored, for one partition of the dead letter topic.
+        """Returns the key of the record that stores the replay progress for one partition of the dead letter topic.
 
         The key contains the topic id, so a recreated dead letter topic starts without progress.
         """
@@ -278,7 +279,7 @@ def log_ranges(client: Client, topic: str) -> dict[TopicPartition, range]:
 
 
 def read_records(client: Client, partition: TopicPartition, offsets: Sequence[int]) -> Iterator[Record]:
-    """Yields the records that the log has at these sorted offsets."""
+    """Yields the partition's records at `offsets`, which must be sorted. Offsets without a record are skipped."""
     if not offsets:
         return
     with RangeReader(client, FetchConfig(max_wait_ms=0), READ_TIMEOUT_S) as reader:

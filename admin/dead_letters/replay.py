@@ -1,4 +1,4 @@
-"""Sends dead letters back to their source topics, at least once.
+"""Sends dead letters back to their source topics, with at-least-once delivery.
 
 A replayed record is a new record in the source partition. It has the original key, value and headers, and the current
 time as its timestamp. The progress is saved after each chunk of dead letters. So a dead letter is sent twice only if a
@@ -27,13 +27,14 @@ from protocol.records.record import Record
 CHUNK_RECORDS: Final = 200
 CHUNK_BYTES: Final = 8 << 20
 CLOCK_SKEW_MS: Final = 3_600_000
-"""How far ahead a producer's clock may be by default (message.timestamp.after.max.ms)."""
+"""How far a producer's clock may be ahead of the broker's, by default (message.timestamp.after.max.ms)."""
 
 
 class Origin(Enum):
     ORIGINAL = "original"
     COPY = "copy"
-    """The dead letter's copy of the key and value is replayed, without the original headers."""
+    """The replay uses the key and value that were copied into the dead letter. The original headers are not
+    replayed."""
     DUPLICATE = "duplicate"
     """The dead letter is a duplicate of an earlier one, and is not replayed.
 
@@ -73,7 +74,8 @@ class Replay:
     ) -> None:
         """Prepares the replay of the dead letters written within `times`.
 
-        `chosen` limits the replay to these (partition, offset) pairs of the dead letter topic. None selects all.
+        `chosen` limits the replay to these (partition, offset) pairs of the dead letter topic. None means no such
+        limit.
         """
         self._chosen = chosen
         self._queue = queue

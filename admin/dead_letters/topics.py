@@ -1,4 +1,4 @@
-"""Finds the dead letter topics of share groups, and checks whether they can work."""
+"""Finds the dead letter topics of share groups, and checks whether these topics can receive dead letters."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class DeadLetterTopic(msgspec.Struct, kw_only=True):
     obstacle: str | None = None
     """If the dead letter topic cannot be used, the reason.
 
-    The share group then archives failed records without a dead letter.
+    The share group then gives up on (archives) failed records without writing dead letters.
     """
     has_leaders: bool = True
     refusal: str | None = None

@@ -1,7 +1,7 @@
 """Checks each node of a `barnabas init` cluster at the addresses that applications use, without writing records.
 
-The administrator's own connection uses a different port than applications do, and logs in with a certificate. So it can
-work while applications are locked out, and only this separate check would notice.
+The administrator's own connection uses a different port than applications do, and logs in with a certificate. So that
+connection can work while applications are locked out. Only this separate check would notice the lockout.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ WAKE_INTERVAL_S: Final = 3600.0
 PASSWORD_RETRY_S: Final = 86_400.0
 """How long to wait before trying a rejected password again.
 
-Frequent attempts would fill the node's log, and look like a locked-out application.
+Frequent attempts would fill the node's log, and would look as if an application were locked out.
 """
 
 
@@ -185,7 +185,8 @@ class AccessChecker:
         """Whether the broker runs on this machine.
 
         A local address is not enough to prove this, because the address may be a tunnel to the broker. So this machine
-        must also be a cluster node. The difference matters because a tunnel may not forward all of the broker's ports.
+        must also be a cluster node. Telling a local broker from a tunnel matters, because a tunnel might forward only
+        some of the broker's ports.
         """
         return self._is_on_node and is_local_host(broker.host)
 

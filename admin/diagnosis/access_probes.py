@@ -32,7 +32,7 @@ REGISTRY_TIMEOUT_S: Final = 25.0
 
 
 def probe_listener(address: Address, security: Outgoing, via: Address | None = None) -> AccessProbe:
-    """Connects and logs in to a client listener, and returns the outcome.
+    """Connects to a client listener, logs in, and returns the outcome.
 
     If `via` is given, the connection goes to `via`, but the certificate must still be valid for `address`.
     """

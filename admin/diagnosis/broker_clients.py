@@ -5,8 +5,8 @@ The collected state is called a snapshot (snapshot.py). It is collected in parts
 groups. An error affects only one part on one broker.
 
 If a request to a broker times out, the broker may just have a hung disk, which blocks only some requests. So the broker
-is still asked for the remaining parts, but with a short timeout. Requests that any broker can answer go to another
-broker.
+is still asked for the remaining parts, but with a short timeout. A request that any broker can answer is sent to a
+broker that has not timed out.
 """
 
 from __future__ import annotations
@@ -29,11 +29,11 @@ from protocol.messages.metadata import MetadataResponse
 T = TypeVar("T")
 
 SHORT_TIMEOUT_S: Final = 1.0
-"""The timeout for further requests after one has already timed out."""
+"""The shorter timeout that is used after an earlier request has timed out."""
 
 
 class BrokerClients:
-    """One client for each broker of a snapshot, to query them concurrently.
+    """Queries a cluster's brokers concurrently, with one client per broker, for a snapshot of the cluster's state.
 
     The caller first gets the metadata with `bootstrap`. Before any other query, the caller must add the brokers to the
     snapshot, each with the result of its connection test (`Broker.probe`).
@@ -47,7 +47,7 @@ class BrokerClients:
         self._clients: dict[int, Client] = {}
         self._timed_out: set[int] = set()
         self.probed: dict[Address, Connection] = {}
-        """The connections that were left open when the addresses were first probed.
+        """The connections that are still open from the connection tests, by address.
 
         Reusing them avoids another login.
         """
@@ -73,7 +73,8 @@ class BrokerClients:
         }
 
     def bootstrap(self, addresses: Sequence[Address], ask: Callable[[Client], MetadataResponse]) -> MetadataResponse:
-        """Returns the metadata from the first address that responds in time. Raises ClientError."""
+        """Tries `addresses` in order, and returns the first Metadata response that arrives before its timeout. Raises
+        ClientError."""
         errors: list[UnreachableError] = []
         for address in addresses:
             client = self._new_client(address)
@@ -96,8 +97,8 @@ class BrokerClients:
     ) -> dict[int, T]:
         """Calls `ask` concurrently for each of `brokers`, or by default for each reachable broker.
 
-        Returns the results by broker id, in the order of the brokers. Errors are recorded in the snapshot, under the
-        name `part`.
+        Returns the results by broker id, in the order of the brokers. Errors are recorded in the snapshot of the
+        cluster's state. `part` is the name of the information that was queried.
         """
         brokers = reachable(self._snapshot) if brokers is None else brokers
         calls = [self._pool.submit(self._ask, ask, self._client_of(each), each) for each in brokers]

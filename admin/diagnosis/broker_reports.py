@@ -1,7 +1,7 @@
-"""Collects one broker's statuses (`protocol/extensions/node_status.py`) and the progress of its groups.
+"""Collects one broker's status reports (`protocol/extensions/node_status.py`) and the progress of its groups.
 
-The broker may run a later release, and report values that this release does not know. So each status and each row is
-parsed separately, and the unknown ones are kept as JSON.
+The broker may run a later release, and report values that this release does not know. So each report, and each row in a
+report, is parsed separately. Anything unknown is kept as JSON.
 """
 
 from __future__ import annotations
@@ -105,7 +105,8 @@ def ask_progress(client: Client, broker: Broker) -> tuple[list[GroupLag], list[B
 def _keep_unknown(broker: Broker, name: str, report: Report[Any]) -> Any:
     """Returns the part of a broker's report that this release understands.
 
-    A newer broker may send rows and fields that this release does not know. This function records them in `broker`.
+    A newer broker may send rows and fields that this release does not know. This function stores those unknown parts in
+    `broker`.
     """
     for row in report.unknown_rows:
         if not _add_unknown_kind(broker, name, row):

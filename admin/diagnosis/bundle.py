@@ -1,7 +1,8 @@
-"""The contents of a support bundle: one function per file. Everything passes through the `Redactor`.
+"""Collects the contents of a support bundle. Each file in the bundle has its own function here. Everything passes
+through the `Redactor`.
 
-User records are never read. Contents that grow with the cluster have size limits. The bundle's table of contents notes
-each limit that was reached.
+The records in user topics are never read. Contents that grow with the cluster have size limits. The bundle's table of
+contents notes each limit that was reached.
 """
 
 from __future__ import annotations
@@ -50,7 +51,7 @@ from protocol.extensions.series_call import MINUTES, POINTS_KEPT, QUARTERS, Read
 TOPICS_AT_ONCE: Final = 500
 GROUPS_MAX: Final = 500
 LOG_BYTES_MAX: Final = 32 << 20
-"""The most bytes that a bundle includes from the end of each log file."""
+"""The maximum number of bytes that a bundle includes from the end of each log file."""
 _GZIP: Final = b"\x1f\x8b"
 
 
@@ -83,7 +84,7 @@ class Bundle:
     def add_outcome(self, name: str, outcome: object, what: str) -> None:
         """Adds a value to the bundle as a JSON file.
 
-        If the value is a ClientError, it adds no file and notes the error.
+        If the value is a ClientError, no file is added. The bundle lists the file as missing, with the error.
         """
         if isinstance(outcome, ClientError):
             self.missing.append(f"{name}: {outcome}")
@@ -321,7 +322,7 @@ def _add_log(bundle: Bundle, path: Path) -> None:
 
 
 def _end_of_log(path: Path) -> str:
-    """Reads the end of a log file, which may be gzipped, and decodes it. The encoding is detected automatically.
+    """Reads the end of a text log file, which may be gzipped. The text encoding is detected automatically.
 
     Raises ConfigError if the file is not text.
     """

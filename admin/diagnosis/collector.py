@@ -4,8 +4,8 @@ A snapshot has independent parts, such as the log directories and the groups. An
 is recorded under the part's name, and the other parts are still collected. Likewise, an error on one broker does not
 affect the results from other brokers (`broker_clients.py`). Unreachable brokers are skipped.
 
-The number of round trips does not grow with the number of partitions. The work for each transaction or group is
-limited.
+The number of round trips does not grow with the number of partitions. The work spent on individual transactions and
+groups has a limit.
 """
 
 from __future__ import annotations
@@ -123,7 +123,8 @@ class SnapshotCollector:
     ) -> None:
         """Prepares to collect a snapshot of the cluster.
 
-        `pages` are the HTTP addresses of nodes. `progress` is called with the number of completed steps, out of STEPS.
+        `pages` has the addresses at which nodes serve HTTP. `progress` is called with the number of completed steps,
+        out of STEPS.
 
         `is_bootstrap_generated` says that the `bootstrap` addresses come from `barnabas init`. Such addresses may
         include machines that were replaced since. An address that does not respond is then not reported, as long as
@@ -150,8 +151,8 @@ class SnapshotCollector:
         If `reads_rebalances` is true, it also reads past rebalances from `__consumer_offsets`. That costs more than
         collecting everything else.
 
-        A caller that repeats the check should pass the same `stable_topics` each time, starting with an empty
-        dictionary. That saves lookups in topics that have not changed (`end_offsets.py`).
+        A caller that collects snapshots repeatedly should pass the same `stable_topics` each time, starting with an
+        empty dictionary. That saves offset lookups for topics that have not changed (`end_offsets.py`).
         """
         self._ends = EndOffsetReader(self.snapshot, {} if stable_topics is None else stable_topics)
         with BrokerClients(self.snapshot, self._settings) as clients:
@@ -189,7 +190,7 @@ class SnapshotCollector:
         return True
 
     def _ask_parts(self, clients: BrokerClients, reads_rebalances: bool) -> None:
-        """Collects each part of the snapshot in turn.
+        """Collects the parts of the cluster snapshot, one after another.
 
         Per-broker parts come first, so that cluster-wide requests go to a broker that has just responded.
         """
@@ -405,7 +406,7 @@ class SnapshotCollector:
     def _begin_access_check(self, clients: BrokerClients, part: str) -> None:
         """Starts checking the client listeners and schema registries.
 
-        The check runs in the background, because logins take many round trips.
+        The check runs in the background, because logging in to each listener and registry takes many round trips.
         """
         self._access_check = None
         if (access := self._access) is None:

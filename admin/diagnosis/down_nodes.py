@@ -1,4 +1,4 @@
-"""Decides from a snapshot which nodes are up and which are down. Pure."""
+"""Decides which nodes are up and which are down, from a `Snapshot` of the cluster. Does no I/O."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from admin.diagnosis.snapshot import Outcome, Snapshot
 from common.quantities import duration_text, pluralize
 
 SILENT_MS: Final = 10_000
-"""The time without a metadata fetch after which a node counts as cut off from the active controller."""
+"""A node counts as cut off from the active controller if it has not fetched metadata for this long."""
 NO_RESPONSE: Final = (Outcome.REFUSED, Outcome.TIMEOUT, Outcome.NO_ROUTE, Outcome.SILENT, Outcome.UNKNOWN_NAME)
 
 
@@ -28,8 +28,8 @@ class NodeStates(NamedTuple):
 def find_node_states(snapshot: Snapshot) -> NodeStates:
     """Classifies brokers and voters as up or down.
 
-    A failed connection from this machine is not enough to count a broker as down, because the broker may just advertise
-    a wrong address. The cluster must show a sign of the failure too, such as a fenced broker or a lost quorum.
+    A broker does not count as down just because this machine cannot connect to it: the broker may advertise a wrong
+    address. The cluster must show a sign of the failure too, such as a fenced broker or a lost quorum.
     """
     listed = {each.id for each in snapshot.brokers}
     voters = {each.id for each in snapshot.quorum.voters} if snapshot.quorum else set()

@@ -1,8 +1,8 @@
-"""Finds unusable logs and open transactions from the end offsets of all partitions, with as few lookups as possible.
+"""Uses the end offsets of all partitions to find unusable logs and open transactions, with as few lookups as possible.
 
 Each run of `doctor`'s checks asks the leaders for all high watermarks once. If a partition returns a storage error, its
-log is unusable. The run then asks for the last stable offsets. If one is below the high watermark, the partition has an
-open transaction.
+log is unusable. The run then asks for the last stable offsets. If a partition's last stable offset is below its high
+watermark, the partition has an open transaction.
 
 A repeated run, as with `--watch`, can skip the second lookup for a topic. It does so if the topic had no open
 transaction in the previous run, and has not changed since. "Not changed" means the same topic id, leader epochs and
@@ -27,13 +27,14 @@ from client.offsets import READ_COMMITTED, EndOffset, EndOffsets, end_offsets_fr
 from protocol.ids import ZERO_UUID, TopicPartition, Uuid
 
 PARTITIONS_PER_REQUEST: Final = 1000
-"""The most partitions in one request for end offsets. Barnabas has a fast path for requests up to this size.
+"""The maximum number of partitions in one request for end offsets. Barnabas has a fast path for requests up to this
+size.
 
 All requests to a broker are sent together, so they take only one round trip.
 """
 
 StableTopics: TypeAlias = dict[tuple[int, Uuid], list[EndOffset]]
-"""The high watermarks of the topics in which `doctor` has found no open transaction, keyed by (leader, topic id)."""
+"""High watermarks by (leader, topic id), for the topics in which `doctor` has found no open transaction."""
 
 
 class EndOffsetReader:
@@ -43,8 +44,8 @@ class EndOffsetReader:
         """Creates a reader for the snapshot.
 
         `stable` has the topics in which the previous run of the checks found no open transaction. If one of these
-        topics is unchanged, the reader does not ask for its last stable offsets again. The reader replaces the contents
-        of `stable` with its own results, for the next run.
+        topics is unchanged, the reader does not ask for that topic's last stable offsets again. The reader replaces the
+        contents of `stable` with its own results, for the next run.
         """
         self._snapshot = snapshot
         self._stable_before, self._stable = dict(stable), stable

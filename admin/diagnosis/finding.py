@@ -82,7 +82,8 @@ class Finding(NamedTuple):
 def is_ignored(finding: Finding, patterns: Iterable[str]) -> bool:
     """Whether a finding matches any of the `--ignore` patterns.
 
-    A pattern is a kind, group:NAME, topic:NAME or user:NAME, and may contain shell wildcards.
+    A pattern is either the name of a kind of finding, or one of group:NAME, topic:NAME and user:NAME. It may contain
+    shell wildcards.
     """
     for pattern in patterns:
         if pattern.startswith(GROUP_PREFIX):
@@ -99,5 +100,5 @@ def is_ignored(finding: Finding, patterns: Iterable[str]) -> bool:
 
 
 def some(names: Iterable[object]) -> str:
-    """Returns a short list of names for a message: the first few, and how many more there are."""
+    """Formats names for the text of a finding: the first few names, and how many more there are."""
     return some_of(names, NAMED_MAX)

@@ -1,4 +1,4 @@
-"""Builds the ACL commands that grant a user the access that it was denied. Pure.
+"""Builds the ACL commands that grant a user the access that was denied. Pure.
 
 A client stops at its first denial, often Describe, so the denials do not show everything that the client needs. The
 commands therefore grant a whole role, such as `produce` or `consume`.
@@ -46,7 +46,7 @@ def is_of_registry(key: RefusalKey) -> bool:
 
 
 def suggest_grants(denials: Sequence[Refusal], command: CommandFormatter) -> str:
-    """Returns advice with the ACL commands that would allow one user's denied requests.
+    """Returns advice for one user's denied requests: the ACL commands that would grant the missing access.
 
     A denied Metadata request does not show whether the user wants to write or to read. The advice then has a command
     for each case.

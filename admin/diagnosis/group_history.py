@@ -1,9 +1,9 @@
 """Reconstructs rebalances, with the members that joined and left, from the records of `__consumer_offsets`.
 
-For a classic group, the coordinator writes one record per generation, with its members. For a consumer (KIP-848), share
-or streams group, it writes a record for each member that joins or leaves. Then it writes a record for the new epoch.
-These are Kafka's own records, so this also works with Apache Kafka, as far back as the log reaches. The records do not
-show whether a member left the group or its session timed out.
+For a classic group, the coordinator writes one record per generation, which lists the members. For a consumer
+(KIP-848), share or streams group, it writes a record for each member that joins or leaves. Then it writes a record for
+the new epoch. These are Kafka's own records, so this module also works with Apache Kafka. The history goes back only as
+far as the log does. The records do not show whether a member left the group or its session timed out.
 """
 
 from __future__ import annotations
@@ -156,7 +156,9 @@ def _members(value: GroupMetadataValue) -> dict[str, Member]:
 
 
 def _decode_record(record: Record) -> tuple[Message, Message | None] | None:
-    """Returns the key and value of a `__consumer_offsets` record about group membership. None for other records."""
+    """Returns the key and value of a `__consumer_offsets` record about group membership. Returns None for any other
+    record, or one that cannot be decoded.
+    """
     key = record.key
     if key is None or int.from_bytes(key[:2], "big") not in _TYPES:
         return None

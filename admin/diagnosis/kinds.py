@@ -2,7 +2,7 @@
 
 Each is declared once, and `make docs` writes docs/reference/findings.md from these declarations.
 
-A message of `doctor --watch` lists findings in the order in which their kinds are declared here. So declare a cause
+An alert from `doctor --watch` lists findings in the order in which their kinds are declared here. So declare a cause
 before its symptoms. Kinds without a headline come last, wherever they are declared.
 """
 
@@ -43,14 +43,16 @@ class Urgency(Enum):
     WARNING = "warning"
     VARIES = "varies"
     SENT_NOTE = "note, sent"
-    """A note for which `doctor --watch` sends an alert.
+    """A finding of severity "note" for which `doctor --watch` sends an alert.
 
-    It is not a warning because warnings change the exit code of `doctor`, on which scripts rely.
+    The severity "warning" would cause an alert too. But it would also change the exit code of `doctor`, on which
+    scripts rely.
     """
     NOTE_SENT_AFTER_INIT = "note, sent after `init`"
-    """A note for which `doctor --watch` sends an alert only if `barnabas init` has set up the cluster.
+    """A finding of severity "note" that causes a `doctor --watch` alert only in a cluster set up by `barnabas init`.
 
-    Such a note causes an alert if its `Finding.topic` is set. The checks leave that field unset in all other clusters.
+    Such a note causes an alert if its `Finding.topic` is set. The checks leave that field unset if `init` did not set
+    up the cluster.
     """
     NOTE = "note"
 
@@ -81,16 +83,17 @@ class Kind(str):
     """The kind's description in the findings reference, in Markdown with links relative to docs/reference/."""
     impact: Impact
     headline: str
-    """A short phrase for the problem's cause, used in the title of a `doctor --watch` message.
+    """A short phrase for the problem's cause, used in the title of a `doctor --watch` alert.
 
-    It never includes names that applications choose, such as topics or groups. It may contain the placeholder `{host}`,
-    which is filled in from `Finding.subject`. The subject must then be `NODE_ID`, `NODE_ID:ANYTHING` or `HOST:PORT`.
+    It never includes names that applications choose, such as topic names or group ids. It may contain the placeholder
+    `{host}`, which is filled in from `Finding.subject`. The subject must then be `NODE_ID`, `NODE_ID:ANYTHING` or
+    `HOST:PORT`.
     """
     alerts: tuple[str, ...]
     """The Prometheus alerts for the same problem."""
     why_no_alert: str
     rank: int
-    """The sort key for findings of this kind in a `doctor --watch` message."""
+    """The sort key for findings of this kind in a `doctor --watch` alert."""
 
     @property
     def is_of_node(self) -> bool:
@@ -158,7 +161,7 @@ def _declare_bootstrap(outcome: Outcome, impact: Impact, headline: str) -> Kind:
 
 
 def _declare_safeguard(reason: Reason) -> Kind:
-    """Declares the kind of finding for a safeguard, a protection against data loss that a broker can activate.
+    """Declares the kind of finding for a safeguard. A broker activates a safeguard to protect against data loss.
 
     The causes are described in docs/fix/safeguards.md. The severities and remedies are in `findings/safeguards.py`.
     """

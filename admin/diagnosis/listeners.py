@@ -24,7 +24,7 @@ _PROTOCOLS: Final = "listener.security.protocol.map"
 def collect_listeners(snapshot: Snapshot, bootstrap: Address, settings: Settings) -> None:
     """Fetches the listeners of the broker at the bootstrap address, and stores them in the snapshot.
 
-    Errors are ignored, because the listeners only make the advice about a wrong address more exact.
+    Errors are ignored, because the listeners are needed only to refine the advice about a wrong address.
     """
     overrides = {Address(each.host, each.port): resolve_override(bootstrap) for each in snapshot.brokers}
     with suppress(ClientError, ConfigError), overriding_addresses(overrides), Client([bootstrap], settings) as client:

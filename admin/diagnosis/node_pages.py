@@ -1,4 +1,4 @@
-"""Reads node details over HTTP: `/diagnosis` from Barnabas, or the metrics of a JMX exporter from Apache Kafka."""
+"""Reads node details over HTTP: a Barnabas node's `/diagnosis` page, or an Apache Kafka node's JMX exporter metrics."""
 
 from __future__ import annotations
 
@@ -69,8 +69,8 @@ class NodePages:
     """The `/diagnosis` HTTP pages of a cluster's nodes, each fetched on demand."""
 
     def __init__(self, client: Client, addresses: Sequence[Address]) -> None:
-        """`addresses` are the nodes' HTTP addresses, as given by the user. If the list is empty, each broker's address
-        is looked up in its settings.
+        """Prepares to fetch the pages. `addresses` are the nodes' HTTP addresses, as given by the user. If the list is
+        empty, each broker's address is looked up in that broker's settings.
         """
         self._client = client
         self._addresses = addresses

@@ -1,4 +1,4 @@
-"""Finds broker settings that give everyone access, in a cluster from `barnabas init`."""
+"""Finds broker settings that give everyone access. Applies only to clusters that `barnabas init` set up."""
 
 from __future__ import annotations
 

@@ -1,7 +1,8 @@
 """Connects to an address as a client would, and classifies the failure.
 
 A probe first uses the client's settings, and goes through DNS, connection, TLS, authentication and a first request. If
-a step fails, the probe tries other protocols on the port, because a TLS mismatch shows only as garbage or silence.
+a step fails, the probe tries other protocols on the port. That reveals a TLS mismatch, whose only symptom is garbage or
+silence.
 """
 
 from __future__ import annotations
@@ -169,8 +170,8 @@ def _speaks_tls(address: Address) -> bool:
 def _fetch_certificate(address: Address) -> bytes | None:
     """Returns the certificate that a TLS listener presents, if any.
 
-    This connects without a client certificate, and a listener that requires one logs the failed handshake. To keep that
-    noise out of a healthy broker's log, call this only after a probe has failed.
+    This connects without a client certificate. If the listener requires one, the broker logs a failed handshake. To
+    keep that noise out of a healthy broker's log, call this only after a probe has failed.
     """
     try:
         with _handshake(address) as secured:

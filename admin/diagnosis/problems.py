@@ -24,7 +24,7 @@ _REPLICA_SYMPTOMS: Final = (kinds.UNDER_REPLICATED, kinds.UNDER_MIN_ISR, kinds.P
 
 
 class Problem(NamedTuple):
-    """One entry in `doctor`'s table or in the web console's health card. Its texts are whole sentences."""
+    """One entry in `doctor`'s table or in the web console's health card. Its text fields hold whole sentences."""
 
     severity: Severity
     text: str

@@ -15,7 +15,7 @@ from config.broker_changes import find_broker_key
 from config.definition import HIDDEN
 
 SHORTEST: Final = 4
-"""The minimum length of a secret that is searched for in text. A shorter one would match everywhere."""
+"""Secrets with fewer characters than this are not searched for in text, because they would match everywhere."""
 HARMLESS: Final = frozenset(
     {
         "bootstrap.servers",
@@ -27,7 +27,8 @@ HARMLESS: Final = frozenset(
         "security.protocol",
     }
 )
-"""Client settings that are safe to show. They are listed here because the table of broker keys lacks them."""
+"""Client settings that are safe to show. They are listed here because they are not among the broker's known
+settings."""
 
 _NAMES: Final = (
     "password", "passwd", "passphrase", "pwd", "secret", "credential", "token", "jaas", "salt",
@@ -43,7 +44,7 @@ _SUSPICIOUS: Final = (
 )  # fmt: skip
 """A quick filter: a line can match one of the regexes for secrets only if it contains one of these substrings.
 
-Most log lines contain none, and so skip the slower patterns.
+Most log lines contain none of them, so the slower regexes rarely have to run.
 """
 _PATTERNS: Final = (
     # A setting, up to the closing quote or else the end of the line, because passwords may contain spaces.
@@ -108,7 +109,7 @@ class Redactor:
         return line
 
     def _without_keys(self, text: str) -> str:
-        """Removes private keys, including partial ones at the start or the end of the text."""
+        """Removes private keys, including a key that is cut off by the start or the end of the text."""
         if "PRIVATE KEY-----" not in text:
             return text
         for pattern in (rf"(?s)-----BEGIN {_KEY}.*?-----END {_KEY}", rf"-----BEGIN {_KEY}[\w+/=\s\\:,-]*"):

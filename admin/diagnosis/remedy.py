@@ -1,7 +1,7 @@
 """Builds and parses the text of a remedy, the fix that `doctor` suggests for a problem. Pure.
 
-A remedy has two kinds of lines: advice, and indented lines. The indented lines are for the user to copy: commands, or
-settings for a file. So a terminal shows each command on a line of its own, and the console can give it a Copy button.
+An unindented line of a remedy is advice. An indented line is for the user to copy: a command, or a setting for a file.
+This format lets a terminal show each command on a line of its own, and lets the console add a Copy button.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ def advise(text: str, *commands: str) -> str:
 
 
 def join_steps(*steps: str) -> str:
-    """Returns a remedy of several steps or alternatives. Empty ones are left out."""
+    """Joins several steps or alternatives into one remedy. Empty strings are left out."""
     return "\n".join(filter(None, steps))
 
 
@@ -40,6 +40,8 @@ def split_remedy(remedy: str) -> list[RemedyLine]:
 
 
 def as_sentence(text: str) -> str:
-    """Adds a capital letter and a full stop. The text must begin with an ordinary word, never with a name."""
+    """Adds a capital letter and a full stop. The text must not begin with a name, because capitalizing would change the
+    name.
+    """
     ends_with_setting = "=" in text.rpartition(" ")[2] and not text.endswith(")")
     return text[:1].upper() + text[1:] + ("" if ends_with_setting or text.endswith((".", ":")) else ".")

@@ -35,7 +35,7 @@ SILENT_S: Final = 15.0
 """How long a broker is skipped after a request to it timed out. This keeps a hung broker from delaying every sample."""
 GROUPS_AT_ONCE: Final = 100
 SINGLE_GROUPS_AT_ONCE: Final = 20
-"""The most groups to read per sample from a broker that accepts only one group per request."""
+"""The maximum number of groups whose offsets one sample reads from a broker that needs a request for each group."""
 _READS_TOPICS: Final = ("", "consumer", "share", "streams")
 """The protocol types of groups that consume topics. The type is empty for a group that only commits offsets."""
 
@@ -57,15 +57,15 @@ class ClusterSampler:
         self._denied: set[str] = set()
         """The groups that subscribe to a topic which the user may not describe.
 
-        Their subscriptions are not requested again. Every request would be denied, and the operator could take a stream
-        of denials for a real problem.
+        Their subscriptions are not requested again. Every request would be denied, and the operator could mistake the
+        repeated denials for a real problem.
         """
         self._unlisted: dict[int, str] = {}
-        """The brokers that failed to list their groups at the last metadata refresh. Maps broker id to the error."""
+        """The error from each broker whose groups could not be listed at the last metadata refresh, by broker id."""
         self._turn = 0
         self._timed_out: dict[int, tuple[float, ClientError]] = {}
         self.snapshot = Snapshot(taken_ms=0)
-        """A snapshot with only the brokers and topics from the last Metadata response."""
+        """The brokers and topics from the last Metadata response, as an otherwise empty `Snapshot` of the cluster."""
 
     def sample(self) -> OffsetSample:
         """Returns the current end offsets and group offsets. Raises ClientError if no broker responds."""
@@ -89,10 +89,10 @@ class ClusterSampler:
         return OffsetSample(at_s, ends, positions, states, silent, self._types, self._non_consumers, subscriptions)
 
     def _ask(self, broker: int, request: Callable[[], T]) -> T:
-        """Calls `request`, which sends a request to `broker`, with a short timeout. Raises ClientError.
+        """Calls `request` with a short timeout. That function must send a request to `broker`. Raises ClientError.
 
         After a request to a broker has timed out, that broker is skipped for SILENT_S: this method sends nothing, and
-        raises the same error again at once. The only broker of a cluster is never skipped.
+        raises the same error again at once. In a single-broker cluster, the broker is never skipped.
         """
         begun_s = self._clock()
         until_s, failure = self._timed_out.get(broker, (begun_s, None))
@@ -141,9 +141,9 @@ class ClusterSampler:
         )
 
     def _read_positions(self, ends: Mapping[TopicPartition, int], silent: dict[int, str]) -> None:
-        """Reads the committed offsets of the next batch of groups.
+        """Reads the committed offsets of the next `GROUPS_AT_ONCE` groups.
 
-        In a cluster with many groups, each sample covers only one batch.
+        In a cluster with more groups than that, the groups take turns from one sample to the next.
         """
         names = sorted(self._groups)
         start = self._turn if self._turn < len(names) else 0
@@ -170,7 +170,7 @@ class ClusterSampler:
     def _read_subscriptions(self, broker: int, groups: list[str]) -> None:
         """Reads which topics the groups' members subscribe to. Raises ClientError.
 
-        Committed offsets alone do not show a topic in which the members have not committed yet.
+        Committed offsets do not reveal all of these topics, because a member may not have committed anything yet.
         """
         types = {
             group: self._types[group]

@@ -1,4 +1,4 @@
-"""Formats one broker's time series for a support bundle. Pure.
+"""Formats one broker's time series for a support bundle. Does no I/O.
 
 The output has the broker's own metrics. Topics and groups are not listed one by one: their metrics are added up.
 """

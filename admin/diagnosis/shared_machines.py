@@ -1,6 +1,6 @@
 """Collects details about topics that have several replicas of a partition on one machine.
 
-`doctor` needs them to decide whether such a topic would survive the loss of that machine.
+`doctor` needs these details to decide whether such a topic would survive the loss of that machine.
 """
 
 from __future__ import annotations
@@ -35,8 +35,9 @@ def collect_shared_machines(client: Client, snapshot: Snapshot) -> None:
 def _ask_targets(client: Client) -> dict[TopicPartition, list[int]]:
     """Returns the replicas that each partition will have once running reassignments finish.
 
-    The replica lists are fetched again instead of being taken from the snapshot. A reassignment may have ended since
-    the snapshot began, and the snapshot would then still list the removed replicas.
+    The replica lists are fetched again instead of being taken from `doctor`'s snapshot of the cluster. A reassignment
+    may have ended since the snapshot got its replica lists, and the snapshot would then still list the removed
+    replicas.
     """
     moving = {}
     with suppress(UnsupportedApiError):

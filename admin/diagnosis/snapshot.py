@@ -40,8 +40,8 @@ _STATUS_FIELDS: Final[dict[Status[Any], str]] = {
 }
 """Maps each kind of broker status report to the `Broker` field that stores it.
 
-These statuses have fields of their own so that the JSON of a snapshot stays as earlier releases wrote it. All newer
-statuses are stored in `Broker.statuses` instead.
+These statuses have fields of their own so that a snapshot keeps the JSON format of earlier releases. All newer statuses
+are stored in `Broker.statuses` instead.
 """
 
 
@@ -81,16 +81,16 @@ class Probe(Struct):
     said: str = ""
     """The error text from the peer or the operating system."""
     ips: list[str] = []
-    """The IP addresses to which the name resolves on this machine."""
+    """The IP addresses to which `host` resolves on this machine."""
     certificate_ends_ms: int | None = None
     """When the TLS certificate at this address expires."""
     cluster_id: str | None = None
     certificate_warning_ms: int = EXPIRES_SOON_MS
-    """`doctor` warns about the certificate if it expires within this time."""
+    """`doctor` warns about the TLS certificate at this address if the certificate expires within this time."""
 
 
 class AccessOutcome(Enum):
-    """The result of using a client listener or a schema registry as an application does."""
+    """The result of an attempt to use a client listener or a schema registry the way an application would."""
 
     WORKS = "works"
     PASSWORD_REFUSED = "password-refused"
@@ -162,7 +162,7 @@ class Descriptors(Struct):
 
 
 class UnusableLog(Struct):
-    """A partition that clients cannot read or write, because its leader cannot open its log."""
+    """A partition that clients cannot read or write, because the leader cannot open the partition's log."""
 
     leader: int
     partition: str
@@ -183,7 +183,7 @@ class OpenAccess(Enum):
 
 
 class UnknownProblem(Struct):
-    """A problem report from a newer broker that this release cannot fully read.
+    """A problem report that this release cannot fully read, because a newer broker sent it.
 
     The report is about either refused requests or a group's backlog.
     """
@@ -214,7 +214,7 @@ class Broker(Struct):
     open_access: list[OpenAccess] = []
     """The ways in which the broker's settings give everyone access.
 
-    This field, `client_listener` and `registry` are filled only in a cluster from `barnabas init`.
+    This field, `client_listener` and `registry` are filled only if `barnabas init` set up the cluster.
     """
     supported: dict[str, int] = {}
     """The highest level of each feature that the broker supports."""
@@ -233,17 +233,18 @@ class Broker(Struct):
     saturation: SaturationStatus = SaturationStatus()
     health: HealthStatus = HealthStatus()
     refusals: list[Refusal] | None = []
-    """The requests and records that the broker has refused. None if the user may not see them."""
+    """The requests and records that the broker has refused. None if the user who runs `doctor` may not see them."""
     cluster_file: ApplyStatus | None = None
     statuses: dict[str, Any] = {}
-    """The broker's status reports that have no field of their own, by key. `read_status` returns them parsed."""
+    """The broker's unparsed status reports, by `Status.key`, except those that have their own field in this class. Use
+    `read_status` to parse a report."""
     unknown: dict[str, str] = {}
     """For each part that could not be collected from this broker, the reason."""
     unknown_problems: list[UnknownProblem] = []
     unknown_values: dict[str, str] = {}
     """The values in the broker's reports that this release does not understand. A newer broker may send such values.
 
-    Each key says where in a report the value was found. The value itself is stored as JSON text.
+    The dict maps each value's location in a report to the value as JSON text.
     """
 
     @property
@@ -253,8 +254,8 @@ class Broker(Struct):
     def read_status(self, status: Status[T]) -> T | None:
         """Returns one of the statuses that the broker reported, such as its disk forecast.
 
-        If the broker did not report the status, the result is normally None. But each status in `_STATUS_FIELDS` has
-        its own field in this class. For these statuses, the result is the field's default value instead.
+        If the broker did not report the status, the result is normally None. The exception is a status that has its own
+        field in this class (`_STATUS_FIELDS`). The result is then that field's default value.
         """
         if status in _STATUS_FIELDS:
             value: T | None = getattr(self, _STATUS_FIELDS[status])
@@ -279,10 +280,9 @@ class Partition(Struct, gc=False):
     size_bytes: int = 0
     """The size of the partition's largest replica, among the replicas that brokers have reported."""
     target_replicas: list[int] = []
-    """The replicas that the partition will have once its running reassignment ends. Empty if the replicas stay the
-    same.
+    """The replicas that the partition will have after its current reassignment. Empty if the replicas stay the same.
 
-    This is collected only for topics that have several replicas of a partition on one machine.
+    This is collected only if some partition of the topic has several replicas on one machine.
     """
 
 
@@ -297,11 +297,11 @@ class Topic(Struct):
     is_tiered: bool = False
     """Whether the topic has remote.storage.enable set.
 
-    `doctor` needs this only to report topics that ask for tiered storage although no broker has it. So the setting is
-    fetched only if no broker has tiered storage.
+    The setting is fetched only if no broker has tiered storage. `doctor` then reports the topics that have enabled the
+    setting anyway.
     """
     durability: dict[str, str] = {}
-    """The topic's own settings that affect durability. Collected only in a cluster from `barnabas init`."""
+    """The topic's own settings that affect durability. Collected only if `barnabas init` set up the cluster."""
 
 
 class Voter(Struct):
@@ -337,7 +337,8 @@ class Clock(Struct):
 
 
 class OpenTransaction(Struct):
-    """A transaction that holds back a partition's last stable offset, with its state at the coordinator."""
+    """A transaction that holds back a partition's last stable offset. Includes what the transaction coordinator reports
+    about the transaction."""
 
     topic: str
     partition: int
@@ -357,8 +358,8 @@ class OpenTransaction(Struct):
     is_confirmed: bool = False
     """Whether the transaction was still open when its partition was checked a second time.
 
-    Open transactions are first listed by partition, and then looked up at their coordinators. A transaction may end
-    between these two steps. So each partition is checked again afterwards.
+    `doctor` first asks each partition for its open transactions, and then looks them up at their coordinators. A
+    transaction may end between these two steps. So each partition is checked again afterwards.
     """
 
 
@@ -374,12 +375,12 @@ class Group(Struct):
     rebalancing_s: float | None = None
     """The time since the group's last rebalance began, if the coordinator reports it."""
     states: list[str] = []
-    """The group's state at each of several consecutive samples. The field `seconds` says how long the sampling took."""
+    """The group's states in several consecutive polls. The field `seconds` says how long the polling took."""
     seconds: float = 0.0
     why: str = ""
     """The reason for the last rebalance, if the coordinator reports it."""
     not_ready: str = ""
-    """If a streams group was still in the NotReady state when it was last polled, the reason."""
+    """Why a streams group is not ready. Set only if the group was still in the NotReady state at the last poll."""
 
 
 class Snapshot(Struct):
@@ -416,5 +417,5 @@ class Snapshot(Struct):
 
     @property
     def gaps(self) -> set[str]:
-        """The names of the parts that could not be collected, either from the cluster or from one broker."""
+        """The names of the snapshot's parts that could not be collected, including the parts for individual brokers."""
         return {*self.unknown, *(f"{part} of broker {each.id}" for each in self.brokers for part in each.unknown)}

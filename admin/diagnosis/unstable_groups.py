@@ -32,7 +32,7 @@ _WATCHED: Final = RESTLESS | {NOT_READY}
 RECENT_MS: Final = 10 * 60 * 1000
 RECORDS: Final = 2_000
 BYTES_MAX: Final = 512 << 10
-"""The most bytes to read from the end of each `__consumer_offsets` partition."""
+"""The maximum number of bytes to read from the end of each `__consumer_offsets` partition."""
 LOOK_S: Final = 6.0
 PAUSE_S: Final = 0.5
 LOOKED_AT_MAX: Final = 100

@@ -1,1 +1,1 @@
-"""`barnabas doctor --watch`: decides when findings deserve a message, and delivers it. Start with `tracker.py`."""
+"""`barnabas doctor --watch`: decides when to send an alert about findings, and sends it. Start with `tracker.py`."""

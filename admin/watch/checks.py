@@ -1,4 +1,4 @@
-"""Turns a snapshot into the input of `doctor --watch`: the problems found, and what could not be checked. Pure."""
+"""Turns a cluster snapshot into the input of `doctor --watch`: the problems, and what could not be checked. Pure."""
 
 from __future__ import annotations
 
@@ -18,9 +18,10 @@ from admin.watch.effects import Situation, assess
 class Check(NamedTuple):
     problems: list[Finding]
     gaps: frozenset[str] | None = frozenset()
-    """The brokers and the parts of the snapshot that could not be checked. None means that nothing could be checked."""
+    """What could not be checked: unreachable brokers, and data missing from the cluster snapshot. None means that
+    nothing could be checked."""
     undecided: frozenset[FindingKey] = frozenset()
-    """The problems that can be neither confirmed nor ruled out yet, because a node has too little data so far."""
+    """The problems that can be neither confirmed nor ruled out yet, because a node has not collected enough samples."""
     situation: Situation = Situation()
 
 

@@ -1,4 +1,4 @@
-"""Says in a few words what a cluster's problems mean for applications, and which machines cause the problems. Pure."""
+"""Summarizes a cluster's problems: what they mean for applications, and which machines cause them. Pure."""
 
 from __future__ import annotations
 
@@ -35,7 +35,8 @@ class Situation(NamedTuple):
     def summarize(self, findings: Sequence[Finding]) -> str:
         """Returns a headline that names the causes of the findings, and their effect on applications.
 
-        `findings` must be sorted by importance. If several of them concern one machine, only the first is named.
+        `findings` must be sorted by importance. If several findings concern the same machine, the headline names only
+        the first finding.
         """
         has_faulty_node = any(each.kind.is_of_node for each in findings)
         headlines: dict[int | str, str] = {}

@@ -1,4 +1,4 @@
-"""A message of `doctor --watch`, as plain text and as JSON for a webhook. Pure."""
+"""A notification that `doctor --watch` sends, as plain text and as JSON for a webhook. Pure."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ FINDINGS_MAX: Final = 100
 """The most findings in each list of a message."""
 LINE_CHARS_MAX: Final = 1000
 CHAT_CHARS_MAX: Final = 3500
-"""The longest chat message body.
+"""The maximum length of a chat message's body.
 
-Slack splits texts above 4,000 characters, which would break the code block that encloses the body.
+Slack splits a message of more than 4,000 characters, which would break the code block that encloses the body.
 """
 CUT_NOTICE: Final = "\n... 'barnabas doctor' shows the rest."
 
@@ -44,19 +44,20 @@ class Notification(NamedTuple):
     """The bootstrap servers of the watched cluster."""
     time: str = ""
     effect: str = ""
-    """A short text on what causes the findings, and what they mean for applications."""
+    """A short text that says what causes the findings, and what the findings mean for applications."""
     is_undecided: bool = False
-    """Whether this is the start message of `doctor --watch`, and the message leaves out a problem.
+    """Whether this is the notification that `doctor --watch` sends when it starts, and a problem is still too new to
+    report.
 
-    A problem is reported only after it has lasted for a while. Until then, the start message must not claim that the
+    A problem is reported only after it has lasted for a while. Until then, this notification must not claim that the
     cluster has no problem.
     """
 
     @property
     def title(self) -> str:
-        """The message's one-line title.
+        """The notification's one-line title.
 
-        It never contains a name that an application can choose, such as a topic or group.
+        The title never contains text that an application can choose, such as a topic name or a group id.
         """
         count = len(self.findings) + len(self.unchecked)
         problems = pluralize(count, "problem")
@@ -85,7 +86,8 @@ class Notification(NamedTuple):
         return json.dumps({"text": self._chat_text(), "title": self.title, **self._asdict(), **lists})
 
     def _chat_text(self) -> str:
-        """Returns the message for Slack and Mattermost, with the body in a code block to disable markup and mentions.
+        """Returns the notification's text for Slack and Mattermost, with the body in a code block to disable markup and
+        mentions.
 
         Slack interprets <...> even in a code block, so angle brackets are escaped. Backticks are replaced, because they
         could end the block. `&` is escaped only where it begins an HTML entity, because Mattermost would show `&amp;`

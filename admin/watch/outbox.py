@@ -1,4 +1,4 @@
-"""Delivers the messages of `doctor --watch` to one receiver, such as a webhook.
+"""Delivers the alerts of `doctor --watch` to one receiver, such as a webhook.
 
 Each receiver has its own queue and thread. So a failing receiver delays neither the checks nor the other receivers.
 """
@@ -19,10 +19,10 @@ QUEUED_MAX: Final = 100
 FIRST_RETRY_S: Final = 1.0
 LONGEST_RETRY_S: Final = 300.0
 ATTEMPTS_BEFORE_NEXT: Final = 10
-"""After this many failed deliveries, a message is dropped if a newer message is waiting.
+"""After this many failed deliveries, an alert is dropped if a newer alert is waiting.
 
-Otherwise one message that the receiver always rejects would block all later ones. Dropping it loses little, because the
-next message lists all current problems again.
+Otherwise one alert that the receiver always rejects would block all later ones. Dropping it loses little, because the
+next alert lists all current problems again.
 """
 
 Delivery = Callable[[], None]
@@ -40,16 +40,16 @@ class Outbox:
 
     @property
     def is_idle(self) -> bool:
-        """Whether no message is queued or being delivered.
+        """Whether no alert or ping is queued or being delivered.
 
-        True also means that the latest message from `send` has been delivered, because the outbox never gives up on its
-        latest message.
+        True also means that the latest alert from `send` has been delivered, because the outbox never gives up on its
+        latest alert.
         """
         with self._changed:
             return not self._is_busy and not self._queue
 
     def send(self, delivery: Delivery) -> None:
-        """Queues a message. Queued messages are delivered in order, and a failed delivery is retried."""
+        """Queues an alert. Queued alerts are delivered in order, and a failed delivery is retried."""
         with self._changed:
             if len(self._queue) == QUEUED_MAX:
                 self._warn(f"{self._name} has {QUEUED_MAX} messages waiting, so the oldest is dropped")
@@ -60,7 +60,7 @@ class Outbox:
         """Attempts a delivery once, unless the outbox is busy.
 
         This is for pings, which tell a monitoring service that the cluster works. A ping is never delayed or retried,
-        because the cluster may have failed by the time it arrives.
+        because the cluster may have failed by the time that a late ping arrives.
         """
         with self._changed:
             if self.is_idle:

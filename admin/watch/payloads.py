@@ -12,7 +12,7 @@ from admin.watch.notification import CHAT_CHARS_MAX, CUT_NOTICE, Notification
 
 DISCORD_CHARS_MAX: Final = 2000
 NTFY_BYTES_MAX: Final = 4000
-"""The longest message body for ntfy, which turns a body above 4,096 bytes into an attachment."""
+"""The size limit of a message body for ntfy. That service turns a body above 4,096 bytes into an attachment."""
 _WORKFLOW_DOMAINS: Final = (".logic.azure.com", ".logic.azure.us", ".api.powerplatform.com")
 _NTFY_TEMPLATE_KEYS: Final = ("x-template", "template", "tpl")
 _NTFY_TITLE_KEYS: Final = ("x-title", "title", "t")
@@ -48,7 +48,7 @@ def choose_format(url: SplitResult) -> str:
 def build_query(url: SplitResult) -> str:
     """Returns the query string for a webhook request.
 
-    For Discord it adds `wait=true`, without which Discord confirms a message before it has stored it.
+    For Discord, `wait=true` is added. Otherwise Discord would confirm a message before storing it.
     """
     if choose_format(url) == "discord" and not _read_parameter(url, ("wait",)):
         return "&".join(filter(None, (url.query, "wait=true")))
@@ -101,7 +101,7 @@ def _build_workflow(notification: Notification) -> Payload:
     """Builds a payload for a Microsoft workflow, with both a Teams card and the plain JSON fields.
 
     The standard Teams workflow reads the card, but a custom workflow may read the fields. The webhook URL does not show
-    which of the two it is.
+    which kind of workflow receives the payload.
     """
     return Payload(json.dumps(json.loads(notification.to_json()) | json.loads(_build_teams(notification).body)))
 

@@ -1,4 +1,4 @@
-"""Delivers one message of `doctor --watch` to a shell command or a URL.
+"""Delivers one notification from `doctor --watch` to a shell command or a URL.
 
 The command or the URL may contain secrets, so error messages never quote them.
 """
@@ -28,7 +28,7 @@ TIMEOUT_S: Final = 30.0
 
 
 class DeliveryError(Exception):
-    """A message could not be delivered: the webhook or shell command that receives it has not confirmed it."""
+    """A notification could not be delivered: the webhook or shell command did not report success."""
 
 
 def run_command(command: str, notification: Notification, timeout_s: float = TIMEOUT_S) -> None:

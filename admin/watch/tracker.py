@@ -1,13 +1,13 @@
-"""Decides when `doctor --watch` sends a message. A pure state machine.
+"""Decides when `doctor --watch` sends a notification. A pure state machine.
 
-These rules keep the number of messages low:
+These rules keep the number of notifications low:
 
-- A problem is reported once checks have found it for `hold_s` in total. So a node's restart causes no message.
-- A problem is resolved once it has been absent for `hold_s` without interruption. So a crash loop causes one message,
-  not one for each crash.
+- A problem is reported once checks have found it for `hold_s` in total. So a node's restart causes no notification.
+- A problem is resolved once it has been absent for `hold_s` without interruption. So a crash loop causes one
+  notification, not one for each crash.
 - One fault often causes several problems, which begin at different times. So when the first of them is reported, the
-  message includes all other current problems.
-- Those problems also end at different times. So the message about a resolved problem waits for a while if other
+  notification includes all other current problems.
+- Those problems also end at different times. So the notification about a resolved problem waits for a while if other
   problems are about to be resolved too.
 
 A check may miss a problem only because it cannot see part of the cluster, such as an unreachable broker. The problem
@@ -57,10 +57,10 @@ class _Problem:
 
     @property
     def order(self) -> tuple[bool, bool, int, bool]:
-        """The problem's sort key in a message.
+        """The key by which problems are sorted within a notification.
 
         Node faults come first, because they can cause all other problems. New problems come before the already reported
-        ones, because chat services truncate long messages.
+        ones, because chat services truncate long notifications.
         """
         finding = self.finding
         is_of_node = finding.kind.is_of_node
@@ -97,14 +97,14 @@ class ProblemTracker:
     def needs_rebalances(self) -> bool:
         """Whether the next check must read the groups' past rebalances from `__consumer_offsets`.
 
-        That read is expensive, so normally only one check in CHECKS_PER_REBALANCE_READ does it. But once a group has
-        been found to keep rebalancing, every check does it until that problem is resolved.
+        That read is expensive, so normally it happens only once every CHECKS_PER_REBALANCE_READ checks. But once a
+        group has been found to keep rebalancing, the read happens at every check until that problem is resolved.
         """
         is_suspected = any(each.finding.kind == kinds.GROUP_REBALANCES for each in self._problems.values())
         return is_suspected or self._checks % CHECKS_PER_REBALANCE_READ == 0
 
     def update(self, check: Check, now_s: float) -> Notification | None:
-        """Processes the result of a check. Returns the message to send now, or None if no message is due."""
+        """Processes the result of a check. Returns the notification to send now, or None if none is due."""
         self._record(check, now_s)
         ended = self._remove_ended(now_s)
         event = self._choose_event(ended, now_s)

@@ -7,7 +7,7 @@ A test node runs the normal broker code, with three differences. A hidden comman
 its event loop can simulate network partitions between nodes. No configuration key, environment variable or port of a
 normal node enables this code.
 
-A reset (`node.py`) is a single metadata change: all topics are deleted, and with them all groups and transactions.
+A reset (`node.py`) is a single metadata change: it deletes all topics, which also removes all groups and transactions.
 Nothing restarts, and the port stays the same. When the socket pair closes or the parent process exits, the node deletes
 its files and exits.
 """

@@ -4,7 +4,7 @@ Every client request passes through here before dispatch. Other nodes and the te
 has no faults.
 
 A fault fails a request, delays it, or closes its connection. A test can also cut the node off from its clients.
-Requests and pending responses then wait until the node is reconnected, like retransmitted packets.
+Requests and pending responses then wait until the node is reconnected, as if TCP kept retransmitting them.
 
 Details that matter to a test:
 
@@ -13,8 +13,8 @@ Details that matter to a test:
 - In a cluster, each node counts separately how many `times` a fault has applied.
 - Clearing the faults does not shorten a delay that has begun. If a request is still delayed at the end of the test, its
   connection is closed.
-- A node that is paused or down receives a new fault when it runs again, before `resume` or `start` returns. A client
-  that was waiting for the node may be served before the fault arrives.
+- A fault may be added while a node is paused or down. The node receives the fault when it runs again, before `resume`
+  or `start` returns. A client that was waiting for the node may be served before the fault arrives.
 """
 
 from __future__ import annotations
@@ -74,7 +74,8 @@ class Faults:
         self._rules.clear()
 
     def end_test(self) -> None:
-        """Cleans up at the end of a test: removes the injected faults, and closes the connections of delayed requests.
+        """Cleans up at the end of a test: removes the injected faults, and closes each connection on which a request is
+        still delayed.
 
         Those requests could otherwise affect the next test.
         """

@@ -32,8 +32,8 @@ _DONE: Final = (2, 4)
 def is_ready(node: Node, request: LeaderRequest) -> bool:
     """Whether this node can give an up-to-date answer for all of the request's partitions.
 
-    The node must lead the partitions, and their high watermarks must have caught up after the election. For an internal
-    topic, the coordinator must also have loaded the partitions.
+    The node must lead the partitions, and their high watermarks must be up to date again after the leader election. For
+    an internal topic, the coordinator must also have loaded the partitions.
     """
     broker = node.broker
     coordinators: dict[str, Coordinator[Any]] = {
@@ -60,8 +60,8 @@ def log_ends(node: Node, request: LogEnds) -> list[LogEnd]:
 
 
 def shares(node: Node, request: Shares) -> list[Share]:
-    """Returns a share group's progress in each partition: its start offset, and the later ranges that are acknowledged
-    or archived.
+    """Returns a share group's progress in each partition: its start offset, and the acknowledged or archived offset
+    ranges above the start offset.
     """
     found = []
     for group_id, topic, partition, state in stored_states(node):

@@ -1,8 +1,8 @@
 """The process of a test node.
 
-The process's standard input is one end of a socket pair, the control channel. The test process first sends the node's
-configuration over that channel. Later it passes a new socket over the channel for each request of the test API. There
-is no other way to reach the test API: no configuration key, variable or port enables it.
+The node's standard input is one end of a socket pair, the control channel. The process that runs the tests (the test
+process) first sends the node's configuration over that channel. Later it passes a new socket over the channel for each
+request of the test API. There is no other way to reach the test API: no configuration key, variable or port enables it.
 
 The node deletes its files and exits when the channel closes. The node also watches for the exit of the test process,
 because a child of that process could keep the channel open.
@@ -34,7 +34,7 @@ from protocol.errors import ApiError, StorageError
 CHANNEL: Final = 0
 PARENT_CHECK_INTERVAL_S: Final = 1.0
 REMOVALS_MAX: Final = 100
-"""The most attempts to delete the node's files.
+"""The maximum number of attempts to delete the node's files.
 
 One attempt may not be enough, because the node's threads may still be creating files.
 """

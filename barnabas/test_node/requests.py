@@ -1,6 +1,6 @@
 """Reads and changes topics and settings for the test API, by sending ordinary Kafka requests to the internal listener.
 
-A result of None means that another node has the data, or that it is not available yet; the caller then retries.
+A result of None means that another node has the data, or that the data is not available yet. The caller then retries.
 """
 
 from __future__ import annotations
@@ -164,8 +164,8 @@ class InternalRequests:
     def _skip_deleted(self, topic: str, partition: int, offset: int) -> int:
         """Returns the offset at which to continue reading after a fetch at `offset` failed with OFFSET_OUT_OF_RANGE.
 
-        That is the log start offset, which the fetch response does not include. Raises ApiError if the fetch failed
-        because `offset` is past the end of the log.
+        The result is the log start offset, which the fetch response does not include. Raises ApiError if the fetch
+        failed because `offset` is past the end of the log.
         """
         start_offset = self._replicas.replica(topic, partition).log.log_start_offset
         if offset >= start_offset:
@@ -189,7 +189,7 @@ class InternalRequests:
 def _committed_batches(batches: Sequence[RecordBatch]) -> list[RecordBatch]:
     """Returns the data batches that are not part of an open or aborted transaction."""
     is_committed: dict[int, bool] = {}
-    """For each producer id, whether that producer's next transaction marker in the log is a commit."""
+    """For each producer id, whether that producer's first transaction marker after the current batch is a commit."""
     kept = []
     for batch in reversed(batches):
         if batch.is_control:
@@ -202,7 +202,7 @@ def _committed_batches(batches: Sequence[RecordBatch]) -> list[RecordBatch]:
 def is_elsewhere(error_code: int, message: str | None = None) -> bool:
     """Whether a response's error code says that the request must be sent to another node.
 
-    Returns False for a successful response. Raises ApiError for all other error codes.
+    Returns False for a successful response. Raises ApiError for an error that means anything else.
     """
     if error_code and error_code not in _ELSEWHERE:
         raise ApiError(ErrorCode(error_code), message)

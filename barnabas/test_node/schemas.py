@@ -2,7 +2,7 @@
 `schemas` package itself.
 
 A conversion blocks on requests to the node's schema registry, so it runs on a thread. No schemas are cached, because
-schema ids are reused after a reset.
+schema ids are reused after the test broker is reset.
 """
 
 from __future__ import annotations

@@ -1,13 +1,13 @@
 """A real broker for tests, without Docker and without Java.
 
-    from pytest_barnabas import Broker  # with the whole package: from barnabas.testing import Broker
+    from pytest_barnabas import Broker  # with all of Barnabas: from barnabas.testing import Broker
 
     with Broker() as broker:
         producer = Producer({"bootstrap.servers": broker.bootstrap_servers})
 
 With pytest there is no need to import anything: ask for the fixture `kafka`, or `kafka_cluster`.
 
-This folder is installed under two names. In the whole Barnabas package, it is `barnabas.testing`. In the separate
+This folder is installed under two names. In the main Barnabas package, it is `barnabas.testing`. In the separate
 package pytest-barnabas (see `pyproject.toml` in this folder), it is `pytest_barnabas`. To work under both names, its
 modules use relative imports for each other. Their only other imports are the standard library and pytest.
 """

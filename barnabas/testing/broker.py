@@ -1,8 +1,8 @@
 """A single-node cluster for tests.
 
-Forked processes (pytest-forked, `multiprocessing` with `fork`) share the broker of their parent. The broker exits with
-the test process, even if that process is killed, and removes its temporary files. Without cached bytecode
-(`PYTHONDONTWRITEBYTECODE`) the broker starts much more slowly.
+Forked processes (pytest-forked, `multiprocessing` with `fork`) share the broker of their parent. When the test process
+ends or is killed, the broker exits and removes its temporary files. Without cached bytecode (`PYTHONDONTWRITEBYTECODE`)
+the broker starts much more slowly.
 """
 
 from __future__ import annotations
@@ -34,8 +34,8 @@ class Broker(Helpers):
 
     @check_arguments
     def __init__(self, config: Mapping[str, str] | None = None, *, apply: str | PathLike[str] | None = None) -> None:
-        """Configures a broker without starting it. `config` has keys of a `server.properties`. `apply` is a file for
-        `barnabas apply`, which is applied after the start and after each reset.
+        """Configures a broker without starting it. `config` takes the same keys as a `server.properties` file. `apply`
+        is a file in the format of `barnabas apply`. The file is applied after the start and after each reset.
         """
         self._config = node_settings(config, apply)
         self._cluster: Members | None = None

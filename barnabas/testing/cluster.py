@@ -1,4 +1,4 @@
-"""A cluster of several brokers for tests, whose nodes can be killed, paused and cut off from the network."""
+"""A test cluster of several brokers. Its nodes can be killed, paused and cut off from the network."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ CONTROLLER_TIMEOUT_S: Final = 30.0
 
 
 class Cluster(Helpers):
-    """A cluster for tests, with the node ids 1 to `nodes`. Each node is a separate process, and both broker and
+    """A cluster for tests, with the node ids 1 to `nodes`. Each node is a separate process that acts as both broker and
     controller.
 
     with Cluster(3) as cluster:
@@ -34,8 +34,8 @@ class Cluster(Helpers):
     def __init__(
         self, nodes: int = 3, config: Mapping[str, str] | None = None, *, apply: str | PathLike[str] | None = None
     ) -> None:
-        """Configures a cluster without starting it. `config` has keys of a `server.properties`, for all nodes. `apply`
-        is a file for `barnabas apply`.
+        """Configures a cluster without starting it. `config` has `server.properties` settings that apply to all nodes.
+        `apply` is a file for `barnabas apply`.
         """
         if nodes < 1:
             raise ValueError("a cluster has at least one node")

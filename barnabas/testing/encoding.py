@@ -1,7 +1,8 @@
-"""The test process's side of the wire format: length-prefixed JSON, with bytes in Base64.
+"""Encodes a test process's requests to its node, and decodes the responses. The format is length-prefixed JSON, with
+bytes in Base64.
 
 A request is `[NAME, FIELDS]`. A response is `{"result": ...}` or `{"failure": MESSAGE}`. The node reads and writes the
-same format with msgspec, which the environment of a test may not have.
+same format with msgspec. This module avoids msgspec, which may not be installed for the test process.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ __tracebackhide__ = True  # pytest shows the test's line instead of these frames
 
 LENGTH_BYTES: Final = 4
 TOKEN: Final = b"\0"
-"""The byte that is sent with each socket descriptor that is passed to the node.
+"""The byte that the test process sends whenever it passes a socket descriptor to the node.
 
 The node sends this byte back once the descriptor has arrived.
 """
@@ -39,7 +40,9 @@ def encode_request(request: Request) -> bytes:
 
 
 def decode_response(data: bytes | bytearray, expected: Any) -> Any:
-    """Decodes a node's response, and returns its result as the type `expected`. Raises BrokerError for a failure."""
+    """Decodes a node's response, and returns the `result` field, converted to the type `expected`. Raises BrokerError
+    if the response reports a failure.
+    """
     response = json.loads(data)
     if "failure" in response:
         raise BrokerError(response["failure"])

@@ -9,7 +9,7 @@ Like a consumer, the methods see only replicated records, and so they sometimes 
 - `wait_until_consumed` does not return while the topic has unreplicated records.
 - During a leader election or the commit of a transaction, a read waits up to 15 seconds, and then raises `BrokerError`.
 
-The variable BARNABAS_TEST_TIMEOUT_FACTOR multiplies these times, and every `timeout` argument.
+The environment variable BARNABAS_TEST_TIMEOUT_FACTOR multiplies these times, and every `timeout` argument.
 """
 
 from __future__ import annotations
@@ -93,7 +93,7 @@ class Helpers(ABC):
     @check_arguments
     def decode(self, data: bytes | Record | None, *, key: bool = False) -> Any:
         """Decodes a record's value into JSON-like Python objects. With `key`, decodes the record's key instead. Returns
-        None for a null.
+        None if the value or key is null.
 
         `data` may also be plain bytes, as in `decode(record.value)`. Pass the whole record if its schema is named in a
         header. Raises BrokerError if the schema is not in this broker's registry.
@@ -194,14 +194,16 @@ class Helpers(ABC):
     def wait_for_records(
         self, topic: str, count: int = 1, *, timeout: float = 10.0, uncommitted: bool = False
     ) -> list[Record]:
-        """Waits until a topic exists and has at least `count` records, and returns all of them. Raises TimeoutError."""
+        """Waits until a topic exists and has at least `count` records, and returns all of the topic's records. Raises
+        TimeoutError.
+        """
         return _run_blocking(self._until_records(topic, count, timeout, uncommitted), "wait_for_records_async")
 
     async def wait_for_records_async(
         self, topic: str, count: int = 1, *, timeout: float = 10.0, uncommitted: bool = False
     ) -> list[Record]:
-        """Waits until a topic exists and has at least `count` records, and returns all of them. Other tasks run
-        meanwhile. Raises TimeoutError.
+        """Waits until a topic exists and has at least `count` records, and returns all of the topic's records. Other
+        tasks run meanwhile. Raises TimeoutError.
         """
         return await _run_async(self._until_records(topic, count, timeout, uncommitted))
 
@@ -246,12 +248,14 @@ class Helpers(ABC):
         return lag
 
     def wait_until_consumed(self, topic: str, group: str, *, timeout: float = 10.0) -> None:
-        """Waits until the topic and the group exist, and the group has committed all records. Raises TimeoutError."""
+        """Waits until the topic and the group exist, and the group has committed offsets up to the end of the topic.
+        Raises TimeoutError.
+        """
         _run_blocking(self._until_consumed(topic, group, timeout), "wait_until_consumed_async")
 
     async def wait_until_consumed_async(self, topic: str, group: str, *, timeout: float = 10.0) -> None:
-        """Waits until the topic and the group exist, and the group has committed all records. Other tasks run
-        meanwhile. Raises TimeoutError.
+        """Waits until the topic and the group exist, and the group has committed offsets up to the end of the topic.
+        Other tasks run meanwhile. Raises TimeoutError.
         """
         await _run_async(self._until_consumed(topic, group, timeout))
 
@@ -277,7 +281,8 @@ class Helpers(ABC):
     ) -> None:
         """Makes the broker close the connection instead of responding, for the next `times` requests of an API.
 
-        The request has no effect, unless `is_late` is set: then it is processed, and only the response is lost.
+        By default, the broker does not process these requests. With `is_late`, it processes them, and only the
+        responses are lost.
         """
         self._add(Fault(str(api), disconnects=True, is_late=is_late, times=times, client_id=client_id))
 
@@ -293,7 +298,7 @@ class Helpers(ABC):
     # Reports for failed tests.
 
     def summary(self) -> str:
-        """Returns a short summary: the topics with their records, and the groups with their lag."""
+        """Returns a short summary: each topic's number of records, and each group's lag."""
         lines = [f"topic {topic}: {len(self._queries.records(topic))} record(s)" for topic in self._topics()]
         for group in self._queries.groups():
             lag = ", ".join(f"{topic}-{partition} {count}" for (topic, partition), count in self.lag(group).items())
@@ -306,8 +311,8 @@ class Helpers(ABC):
 
     @check_arguments
     def log_text(self, node: int = 1, offset: int = 0) -> str:
-        """Returns a node's warnings and errors from its log output, starting at byte `offset`. Set
-        `barnabas.log.level=info` to log more.
+        """Returns a node's log output, starting at byte `offset`. By default, a node logs only warnings and errors. Set
+        `barnabas.log.level=info` for more detail.
         """
         return next((each.process.log_text(offset) for each in self._all_members if each.id == node), "")
 

@@ -1,8 +1,8 @@
 """Finds the Barnabas installation that runs the test nodes.
 
 `barnabas.testing` starts nodes from the package that it is part of. `pytest_barnabas` runs a `barnabas` command that is
-installed in another environment. The messages between a test and its node are not versioned, so both sides must be of
-the same release.
+installed in another environment. A test process and its node must run the same release, because the messages between
+them are not versioned.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """The requests that the test process sends to its node, and their results. `encoding.py` has the wire format.
 
-Both ends belong to one release (`installation.py`), so the messages are not versioned.
+The test process and the node run the same release (`installation.py`), so the messages are not versioned.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ class Start:
     directory: str
     """The node's data folder, which the node removes when the tests have ended."""
     parent: int
-    """The id of the test process. The node exits when that process ends."""
+    """The PID of the process that runs the tests. The node exits when that process ends."""
     peers: dict[int, list[int]] = field(default_factory=dict)
     """The ports of the cluster's other nodes, by node id."""
 
@@ -62,7 +62,7 @@ class Topics:
 
 @dataclass
 class Leaders:
-    """Requests the (leader epoch, leader id) of each partition of a topic. The id is -1 if there is no leader.
+    """Requests the (leader epoch, leader id) of each partition of a topic. The leader id is -1 if there is no leader.
 
     If the topic does not exist and `creates` is set, the node creates the topic first. Without `creates`, the result
     for such a topic is empty.
@@ -97,8 +97,8 @@ class Produce:
 
 @dataclass
 class LeaderRequest:
-    """A request that must be sent to the leader of the `partitions` that it names. The response is None until the node
-    is ready to lead them all.
+    """A request that must be sent to the leader of the `partitions` that it names. The response is None if the node is
+    not yet ready to lead them all.
     """
 
     topic: str
@@ -120,8 +120,8 @@ class LogEnd:
 
 @dataclass
 class Read(LeaderRequest):
-    """Requests the replicated records of partitions. Reading starts at `offsets`, or at the start of a partition that
-    has no offset there.
+    """Requests the replicated records of partitions. `offsets` says where to start in each partition. A partition
+    without an entry is read from its beginning.
     """
 
     offsets: dict[int, int]
@@ -169,8 +169,8 @@ class Encode:
 class Committed(LeaderRequest):
     """Requests a group's committed offsets, as (topic, partition, offset) tuples.
 
-    `partitions` names partitions of `__consumer_offsets`. If a different partition stores the group's offsets, the
-    result is empty.
+    `partitions` names partitions of `__consumer_offsets`. If none of them stores the group's offsets, the result is
+    empty.
     """
 
     group: str

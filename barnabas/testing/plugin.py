@@ -1,7 +1,7 @@
 """The pytest fixtures `kafka` and `kafka_cluster`.
 
-pytest loads this module in every run, so it imports almost nothing. The broker's modules and the failure hook are
-loaded by the first test that uses a fixture.
+pytest loads this module in every run, so it imports almost nothing. The broker's modules, and the hook that adds
+details to failure reports, are loaded only when a test first uses one of these fixtures.
 """
 
 from __future__ import annotations
@@ -31,14 +31,16 @@ def pytest_configure(config: pytest.Config) -> None:
 
 @pytest.fixture(scope="session")
 def kafka_config() -> Mapping[str, str]:
-    """Settings for the test brokers, with the keys of a server.properties. Override this fixture to set some."""
+    """The test brokers' settings, with the same keys as in a server.properties file. Override this fixture to add
+    settings.
+    """
     return {}
 
 
 @pytest.fixture(scope="session")
 def kafka_apply(pytestconfig: pytest.Config) -> Path | None:
-    """The file that `barnabas apply` applies to the broker before each test. To choose one, set the pytest option
-    kafka_apply, or override this fixture."""
+    """A file to apply to the broker before each test, as `barnabas apply` does. To choose the file, set the pytest
+    option kafka_apply, or override this fixture."""
     file = pytestconfig.getini("kafka_apply")
     return (pytestconfig.inipath.parent if pytestconfig.inipath else pytestconfig.rootpath) / file if file else None
 
@@ -47,7 +49,8 @@ def kafka_apply(pytestconfig: pytest.Config) -> Path | None:
 def kafka_broker(
     kafka_config: Mapping[str, str], kafka_apply: Path | None, request: pytest.FixtureRequest
 ) -> Iterator[Broker]:
-    """A session-scoped Kafka broker. Use it in your own session-scoped fixtures, which cannot depend on `kafka`.
+    """A session-scoped Kafka broker. Use it in your own session-scoped fixtures, because pytest does not let them use
+    `kafka`.
 
     The `kafka` fixture provides this same broker, and resets it for each test.
     """
@@ -69,11 +72,11 @@ def kafka_broker(
 
 @pytest.fixture
 def kafka(kafka_broker: Broker, request: pytest.FixtureRequest) -> Iterator[Broker]:
-    """A Kafka broker without topics, groups or transactions, at `kafka.bootstrap_servers`.
+    """An empty Kafka broker: it has no topics, groups or transactions. Its address is `kafka.bootstrap_servers`.
 
-    It writes and reads records (`produce`, `records`, `wait_for_records`), reports the progress of groups (`committed`,
-    `lag`, `wait_until_consumed`), and injects faults (`fail`, `delay`, `disconnect`). One process serves all tests of a
-    session or of a pytest-xdist worker.
+    The fixture's methods write and read records (`produce`, `records`, `wait_for_records`), report the progress of
+    groups (`committed`, `lag`, `wait_until_consumed`), and inject faults (`fail`, `delay`, `disconnect`). One broker
+    process serves all tests of a session or of a pytest-xdist worker.
     """
     if (timeout := request.session.stash.get(_START_TIMEOUT, None)) is not None:
         del request.session.stash[_START_TIMEOUT]
@@ -104,7 +107,9 @@ def kafka_cluster(
 
 
 def _show_with_failures(request: pytest.FixtureRequest, name: str, broker: Broker | Cluster) -> None:
-    """Adds details to pytest's report if the test fails: the broker's contents, rejected requests and new warnings."""
+    """Adds details to pytest's report if the test fails: a summary of the broker's topics and groups, the requests that
+    it rejected, and the warnings that it logged during the test.
+    """
     manager = request.config.pluginmanager
     failures = manager.get_plugin(_Failures.NAME)
     if failures is None:

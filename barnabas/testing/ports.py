@@ -4,9 +4,10 @@ The kernel may give an ephemeral port to another process as soon as no socket is
 prevents that by keeping its own socket bound to the port, without listening. The node can still bind the same port and
 listen on it.
 
-Other systems do not allow that second bind. There, the module picks a port outside the ephemeral range, so the kernel
-never hands the port out by itself. But a concurrent test run could still pick the same port. To prevent that, the
-module binds the UDP port with the same number, as a lock. It skips a port if that UDP port is already bound.
+Other systems do not let two sockets bind the port in this way. On those systems, the module picks a port outside the
+ephemeral range, so the kernel never hands the port out by itself. But a concurrent test run could still pick the same
+port. To prevent that, the module binds the UDP port with the same number, as a lock. It skips a port if that UDP port
+is already bound.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from typing import Final
 
 HOST: Final = "127.0.0.1"
 NON_EPHEMERAL_PORTS: Final = range(16384, 32768)
-"""The ports to choose from.
+"""The ports from which a reserved port is chosen on systems other than Linux.
 
 They lie below the ephemeral range, which starts at 32768 on Linux and at 49152 on macOS.
 """

@@ -1,9 +1,9 @@
 """Starts, queries and stops the process of one test node.
 
 The node runs in a separate process for two reasons. First, a blocking client in a test cannot block the node. Second,
-this project's packages, with names such as `config`, cannot collide with the user's. The test process controls the node
-over an inherited socket pair (`channel.py`). When the test process's end of the pair closes for any reason, the node
-removes its files and exits.
+this project's packages, with names such as `config`, cannot collide with the user's packages. The test process controls
+the node over an inherited socket pair (`channel.py`). When the test process's end of the pair closes for any reason,
+the node removes its files and exits.
 
 The node has its own process group, so that Ctrl-C reaches only the tests. But the node stays in the Unix session of the
 test process, so that a paused node cannot be left behind. When the test process dies, the kernel regards the node's
@@ -205,8 +205,8 @@ class NodeProcess:
             shutil.rmtree(self.directory, ignore_errors=True)
 
     def _end(self) -> int | None:
-        """Closes the control channel, which makes the node exit, and returns the node's exit code. In a forked test
-        process, it only closes that process's copy of the channel, and returns None."""
+        """Closes the control channel, which makes the node exit, and returns the node's exit code. In a forked child of
+        the test process, this method only closes the child's copy of the channel, and returns None."""
         ours, self._channel = self._channel, None
         process, self._process = self._process, None
         if ours is not None:
@@ -230,8 +230,8 @@ class NodeProcess:
         return 0 if self._log is None else os.fstat(self._log.fileno()).st_size
 
     def log_text(self, offset: int = 0) -> str:
-        """Returns the node's log from byte `offset`. It has only warnings and errors, unless barnabas.log.level is
-        lowered."""
+        """Returns the node's log output from byte `offset` on. The output has only warnings and errors, unless
+        barnabas.log.level is lowered."""
         if self._log is None:
             return ""
         return os.pread(self._log.fileno(), max(self.log_size - offset, 0), offset).decode(errors="replace")

@@ -34,8 +34,8 @@ SHARE_STATE_TOPIC: Final = "__share_group_state"
 
 class Queries:
     def __init__(self, reachable: Callable[[], list[Member]]) -> None:
-        """Creates the query helper. `reachable` must return at least one node; the first one is used to create
-        topics.
+        """Creates the query helper. `reachable` returns the reachable nodes, and must return at least one. Topics are
+        created through the first node.
         """
         self._reachable = reachable
 

@@ -1,5 +1,5 @@
-"""Handles Kafka requests. Start with `api.py`, which lists the APIs. `dispatch.py` runs them, and `handlers/` has a
-module for each.
+"""Handles Kafka requests. Start with `api.py`, which lists the APIs. `handlers/` has a module for each API, and
+`dispatch.py` calls the handlers.
 
 A handler's return value determines when the connection's next request may start:
 
@@ -12,8 +12,7 @@ Kafka, by contrast, starts no request until it has sent the previous response. W
 difference, this broker waits too. For example, before it rejects a batch because of too few in-sync replicas, it waits
 for the responses to the connection's earlier batches.
 
-Besides Produce and Fetch, these requests have a fast path or a cache inside their general path: OffsetCommit,
-OffsetFetch, ConsumerGroupHeartbeat, Metadata, ListOffsets and ApiVersions. A follower's appends, coordinator writes and
-transaction markers have a fast path too. When you change a general path, make sure that its fast path still gives the
-same results.
+These requests have a fast path or a cache in addition to their general path: Produce, Fetch, OffsetCommit, OffsetFetch,
+ConsumerGroupHeartbeat, Metadata, ListOffsets and ApiVersions. A follower's appends, coordinator writes and transaction
+markers have a fast path too. When you change a general path, make sure that its fast path still gives the same results.
 """

@@ -6,9 +6,9 @@ Each row gives:
 - the listeners that serve the API;
 - the ACLs required on each listener.
 
-Rows may share a module: for requests that the active controller handles, brokers use `forwarded` and controllers use
-`controller_request`. Version ranges come from `protocol.apis`, up to the highest stable version. The ApiVersions
-response is derived from this table, so it advertises only supported versions.
+Several APIs may share a handler module. The APIs that the active controller handles use the module `forwarded` on
+brokers, and `controller_request` on controllers. Version ranges come from `protocol.apis`, up to the highest stable
+version. The ApiVersions response is derived from this table, so it advertises only supported versions.
 """
 
 from __future__ import annotations

@@ -5,8 +5,8 @@ throttle time is the longest of three delays: one from the byte rate quota, one 
 controller sets for a forwarded request. Requests between nodes are exempt.
 
 The request quota limits the time that the event loop spends on a client's requests, so 100 % is one fully busy loop. A
-request is timed until its response is ready. Waiting and sending do not count. Decoding counts, unless it is spread
-over several loop iterations (see `LONG_REQUEST_BYTES` in dispatch.py).
+request is timed until its response is ready. Waiting and sending do not count. Decoding time is included, unless the
+decoding is spread over several loop iterations (see `LONG_REQUEST_BYTES` in dispatch.py).
 
 `Dispatcher` uses this module only while quotas are set. Counterpart: RequestHandlerHelper, and the throttling of
 Produce and Fetch in KafkaApis.
@@ -140,7 +140,7 @@ class Charges(msgspec.Struct, eq=False):
     def _longest_throttle_ms(self, *pauses: tuple[Quota, int]) -> int:
         """Returns the longest throttle time among `pauses`, which are (quota, time in ms) pairs.
 
-        Only the quota with the longest time records that the client was throttled.
+        The throttling is recorded only in the quota with the longest time.
         """
         quota, throttle_ms = max(pauses, key=lambda pause: pause[1])
         if throttle_ms:

@@ -16,10 +16,10 @@ from storage.files import BytesReader
 
 class CheckedBatches(NamedTuple):
     data: bytes
-    """The concatenated batches of the offset range that passed the check."""
+    """The offset range's intact batches, concatenated."""
     gaps: list[Gap]
     has_all_records: bool
-    """Whether every offset outside `gaps` has a record. Compaction, for example, leaves offsets without a record.
+    """Whether every offset outside `gaps` has a record. An offset may have none, for example after compaction.
 
     The value is also False if any batch has an old message format.
     """
@@ -29,7 +29,7 @@ def check_batches(parts: Iterable[Buffer], start_offset: int, end_offset: int) -
     """Returns the intact batches between two offsets, together with the offset ranges that are missing because their
     batches are damaged.
 
-    Each buffer in `parts` must begin with a batch. Batches outside the offsets are left out.
+    Each buffer in `parts` must begin with a batch. Batches outside the requested range are left out.
     """
     kept: list[Buffer] = []
     gaps: list[Gap] = []

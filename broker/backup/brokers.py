@@ -1,4 +1,4 @@
-"""Sends the backup's internal calls (messages.py) to any broker, including this one."""
+"""Lets the backup code send its internal requests (`Call` in messages.py) to any broker, including this one."""
 
 from __future__ import annotations
 
@@ -75,8 +75,8 @@ class Brokers:
 
 
 async def gather(work: Mapping[int, Awaitable[T]]) -> dict[int, T]:
-    """Awaits one task per broker, and returns the results by broker id. If a task fails, this still waits for all the
-    others, and then raises the first error.
+    """Awaits one task per broker, and returns the results by broker id. If a task fails, this function still waits for
+    all other tasks, and then raises the first error.
     """
     results = await asyncio.gather(*work.values(), return_exceptions=True)
     by_broker = {}

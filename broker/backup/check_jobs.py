@@ -82,7 +82,7 @@ class Findings:
     """The keys of the backup objects that contain damaged data. If a check ends before it has read any data, this is
     the list from the previous check."""
     tiered_logs: bytes = b""
-    """The pickled input for `check_remote_segments`. The I/O process does the pickling, so that it takes no time on the
+    """The pickled input for `check_remote_segments`. The I/O process does the pickling, to keep that work off the
     node's event loop.
     """
 
@@ -265,7 +265,8 @@ def _needed_segments(
 ) -> Iterator[tuple[int, RemoteSegment | None]]:
     """Yields (offset, segment) for each remote segment that a restore needs, from `offset` on.
 
-    The segment contains the offset that it is paired with. It is None if no remote segment contains that offset.
+    The segment contains the offset that it is paired with. The segment is None if no remote segment contains that
+    offset.
     """
     if offset < backup.tiered_end_offset:
         segment = last = last_remote_segment(remote, backup.tiered_end_offset - 1, backup.end_offset)

@@ -10,7 +10,7 @@ needs them.
 
 The backup's state becomes `failing` in any of these cases:
 
-- The store refuses a check.
+- The object store rejects a check's request.
 - Three checks in a row fail.
 - A check takes over ten minutes.
 """

@@ -7,9 +7,9 @@ diverged replicas can have the same epochs.
 So the brokers store each *choice*: the partition, and the leader epoch in which the chosen replica became leader. They
 send their choices to the backup coordinator, along with their log positions.
 
-For each partition, the backup stores `chosen_epoch`: the epoch of the last choice that the backup has applied. Suppose
-that `chosen_epoch` is 3, and a broker reports a choice with epoch 7. To apply this choice, a leader with epoch 7 or
-higher uploads the whole partition again.
+A choice is *applied* to the backup by uploading the whole partition again. For each partition, the backup stores the
+epoch of the last applied choice as `chosen_epoch`. Suppose that `chosen_epoch` is 3, and a broker reports a choice with
+epoch 7. A leader with epoch 7 or higher then applies this choice.
 
 A rejected replica may become leader again before its log has been replaced. In that case the choice is made again, with
 a higher epoch.

@@ -4,14 +4,14 @@ Each backup point adds a small range for every active partition, and stores thes
 time, that causes two problems. A restore needs one request for each of the many ranges. And a single long-lived range
 keeps its whole object from expiring. Consolidation does two things about it:
 
-- It merges adjacent small ranges of a partition. A range is merged with the newer ranges once they add up to half its
-  size. For example, a range of 1 MB waits for 0.5 MB of newer ranges. So ranges grow geometrically, and each byte is
-  uploaded only a logarithmic number of times.
+- It merges adjacent small ranges of a partition. A range is merged with the newer ranges once their total size is half
+  of its own size. For example, a range of 1 MB waits for 0.5 MB of newer ranges. So ranges grow geometrically, and each
+  byte is uploaded only a logarithmic number of times.
 - It moves ranges out of two kinds of objects: mostly unused ones, and tiny ones that hold few ranges.
 
 This module does no I/O.
 
-With consolidation, the backup has about one range for every 6 MB of records. In addition, it has at most 120 ranges per
+With consolidation, the backup has about one range for every 6 MB of records, plus at most 120 further ranges per
 partition. In a simulation with sizes instead of real records, 1,000 partitions received 20 MB/s in total for a day. The
 backup then held 1,728 GB in 385,000 ranges, and had uploaded 3,530 GB.
 """
@@ -53,8 +53,8 @@ def budget_for(new_bytes: int) -> int:
 def begin_consolidation(
     partitions: Mapping[PartitionKey, PartitionBackup], object_sizes: Mapping[str, int]
 ) -> Generator[None, None, RewritePass]:
-    """Prepares a pass over the backup that uploads some offset ranges again, to get fewer and larger files (objects) in
-    the object store.
+    """Prepares a consolidation pass, which uploads some of the backup's offset ranges again. The goal is fewer and
+    larger files (objects) in the object store.
 
     The pass joins small adjacent ranges. It also moves ranges out of objects that are tiny or mostly unused.
 

@@ -41,13 +41,11 @@ class BackupContext:
     choices: Callable[[], Choices]
     image: Callable[[], MetadataImage]
     refresh_metadata: Callable[[], Awaitable[bool]]
-    """A function that brings `image` up to date. It commits a metadata record and waits until this broker has applied
-    it. Returns False on a timeout.
-    """
+    """A function that brings this broker's metadata (`image`) up to date. It commits a metadata record and waits until
+    this broker has applied it. Returns False on a timeout."""
     metadata_batch_at: Callable[[int], Awaitable[tuple[int, int] | None]]
-    """Returns the epoch and timestamp of the committed metadata batch at an offset; None if it is missing or
-    damaged.
-    """
+    """Takes an offset in the metadata log, and returns the epoch and timestamp of the committed batch there. Returns
+    None if the batch is missing or damaged."""
     metadata_start_offset: Callable[[], int]
     connect: Callable[[Endpoint], Peer]
 

@@ -4,7 +4,7 @@ with the lowest id.
 1. Poll: the coordinator asks all brokers whether a log has changed. If the logs and the metadata are unchanged, it
    makes no point. While idle, it occasionally checks that the store has not been replaced, and that no restored cluster
    has taken over the backup.
-2. Cut: all brokers briefly stop their high watermarks from advancing, and report those offsets to the coordinator
+2. Cut: all brokers briefly stop their high watermarks from advancing, and report the high watermarks to the coordinator
    (participant.py). A reported offset is called the log's *position*.
 3. The coordinator brings its metadata up to date. It discards a position if the partition's leader epoch has changed
    since the cut.
@@ -55,14 +55,13 @@ from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
 from storage.backup.points import BrokerSettings, PartitionBackup, PartitionKey
 
 PAUSE_MS: Final = 50
-"""The initial time limit for the pause before a backup point.
+"""The initial limit on how long brokers pause their high watermarks for a backup point.
 
-During the pause, brokers keep their high watermarks from advancing, so that the point gets consistent offsets. The
-limit doubles if brokers respond too slowly.
+The pause gives the point consistent offsets across brokers. The limit doubles if brokers respond too slowly.
 """
 STALE_INTERVALS: Final = 2
 """How many backup intervals to wait for partitions whose leader has not reported a log position. After that, an
-incomplete backup point is written without their new records."""
+incomplete backup point is written without those partitions' new records."""
 
 
 class Cut(NamedTuple):
@@ -74,8 +73,9 @@ class Cut(NamedTuple):
 class _Basis(NamedTuple):
     """The backup coordinator's state at the time of its last backup point.
 
-    `draft` is the `Draft` in which the coordinator builds its points, and `topics` is the topic metadata. If both are
-    still the same instances at the next point, the coordinator processes only the partitions that have changed.
+    `draft` is the `Draft` in which the coordinator builds its points, and `topics` is the topic metadata. If neither
+    object has been replaced by the time of the next point, the coordinator processes only the partitions that have
+    changed.
     """
 
     draft: Draft
@@ -89,7 +89,7 @@ class Coordinator:
         self._brokers = brokers
         self._writer = writer
         self.current: Instant | None = None
-        """The latest time at which the backup is known to have had all committed records."""
+        """The latest time at which the backup is known to have been up to date, with all committed records."""
         self._digests: dict[int, bytes] = {}
         """By broker id, the digest of the log positions that the broker reported for the last backup point."""
         self._members: list[Uuid] = []
@@ -107,8 +107,8 @@ class Coordinator:
         self._maintenance = Maintenance(writer.erasure)
         self.checker = Checker(context, writer, self._maintenance, known)
         self.gaps = self.stale = ""
-        """Descriptions of what the latest backup point lacks. `gaps` describes damaged offsets, and `stale` describes
-        partitions whose leaders reported no valid log position."""
+        """Descriptions of what the latest backup point lacks. `gaps` describes the offset ranges whose records are
+        damaged, and `stale` describes partitions whose leaders reported no valid log position."""
         self._choices: Choices = ()
         self.backed_up_choices: Choices | None = None
         """For each partition whose replicas have diverged, the last `Choice` that the backup has applied. None until
@@ -117,8 +117,10 @@ class Coordinator:
         A `Choice` records which of the diverged replicas was kept (see choices.py).
         """
         self.rejected = ""
-        """A status text that describes the partitions for which the backup may still hold a rejected replica's records
-        (see choices.py). Empty if there are none.
+        """A status text about the partitions whose backup may still hold a rejected replica's records. Empty if there
+        are none.
+
+        When replicas have diverged, one is chosen and the others are rejected (see choices.py).
         """
         self.has_succeeded = False
         self._last_cut_s: float | None = None
@@ -174,10 +176,11 @@ class Coordinator:
         self.rejected = describe_pending(self._choices, self.backed_up_choices, self._context.image().topics)
 
     async def _read_age(self) -> None:
-        """Initializes the backup's age (`current`) from the last complete backup point in the store.
+        """Sets `current` to the time of the last complete backup point in the store. The backup's age is measured from
+        that time.
 
-        This coordinator may need a long time for its own first point. The status must show the backup's age even before
-        then, because an operator needs the age to decide on a restore.
+        This coordinator may need a long time to write its own first point. The status must show the backup's age even
+        before then, because an operator needs the age to decide on a restore.
         """
         await self._writer.sync()
         if (latest := self._writer.latest) is not None:
@@ -279,9 +282,9 @@ class Coordinator:
         Besides the new records, a backup point uploads some old data again, for example to erase deleted records. The
         higher the estimate, the more old data a point may upload.
 
-        A late point has the new records of several intervals, so its byte count is scaled down to one interval.
-        Otherwise the estimate would rise, the next point would upload more old data, and that point would be even
-        later.
+        A point that is written late covers several intervals, so the size of its new records is scaled down to one
+        interval. Otherwise the estimate would rise, the next point would upload more old data, and that point would be
+        even later.
         """
         draft, interval_s = self._writer.draft, self._context.interval_s
         if self._last_cut_s is not None:
@@ -318,7 +321,7 @@ class Coordinator:
         return partitions
 
     def _keep_unlisted_records(self, image: MetadataImage) -> Generator[None, None, None]:
-        """Keeps newly tiered records in the backup if a restore might not find them in tiered storage.
+        """Keeps the backup's copy of newly tiered records if a restore might not find them in tiered storage.
 
         The backup normally drops records once they are in tiered storage. To find those records, a restore needs the
         list of remote segments. That list is in the topic `__remote_log_metadata`, which is backed up too.
@@ -377,7 +380,7 @@ class Coordinator:
         """Whether to start erasing deleted records from the backup store.
 
         The result is False until the brokers have reported their log positions once. The backup coordinator needs those
-        reports to know which logs have lost records to compaction.
+        reports to know from which logs compaction has removed records.
         """
         is_due = self._writer.erasure.is_due(now.wall_ms, self._context.config.barnabas_backup_window_ms)
         return is_due and self._last_cut_s is not None and not self._maintenance.is_erasing
@@ -398,7 +401,7 @@ class Coordinator:
 
         A change of leader epochs alone does not count. Suppose that someone starts a copy of this cluster's data
         directories. The copy elects new leaders, even if it never gets a record. If that counted as a change, the copy
-        would write a point, and so take over the original's backup.
+        would write a point, and so take the backup away from the original cluster.
         """
         latest = self._writer.latest
         if latest is None or self._writer.draft.needs_full or self._writer.is_proof_deleted:

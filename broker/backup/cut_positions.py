@@ -13,7 +13,7 @@ from storage.backup.points import PartitionBackup, PartitionKey
 class CutPositions:
     """The log positions that all brokers reported for one backup point.
 
-    Long methods are generators, to allow time slicing.
+    Long-running methods are generators, so that the caller can pause them.
     """
 
     def __init__(self) -> None:
@@ -51,8 +51,8 @@ class CutPositions:
         return changed
 
     def check_all(self, topics: TopicsImage, known: Mapping[PartitionKey, PartitionBackup]) -> Iterator[None]:
-        """Validates the reported log position of every partition. `known` has the partitions of the latest backup
-        point.
+        """Validates the reported log position of every partition. `known` describes each partition as of the latest
+        backup point.
 
         A position is valid if it comes from the partition's current leader, in the current leader epoch. The results
         are stored in three attributes:

@@ -1,5 +1,5 @@
-"""The next backup point, while it is being built. If an attempt to write the point fails, its finished uploads are kept
-for the next attempt.
+"""The next backup point, while it is being built. If an attempt to write the point fails, the uploads that have
+finished are kept for the next attempt.
 """
 
 from __future__ import annotations
@@ -31,11 +31,11 @@ class Draft:
         """
         self.needs_full = False
         self.oldest: PointHeader | None = None
-        """The oldest backup point to keep, or None if this draft expires no points. Writing the draft expires all
-        points before this one.
+        """The oldest backup point to keep. When the draft is written, all earlier points expire. None means that no
+        point expires.
         """
         self.lost_keys: set[str] = set()
-        """The keys of objects that are lost from the store, so that the new backup point must not refer to them."""
+        """The keys of the objects that are lost from the object store. The new backup point must not refer to them."""
         self._damaged_logs: dict[PartitionKey, int] = {} if previous is None else previous._damaged_logs
         """The compacted logs that have damaged batches on disk. Each value is the leader epoch in which an upload found
         the damage.
@@ -52,8 +52,8 @@ class Draft:
     def list_unsettled(self) -> set[PartitionKey]:
         """Returns the partitions that may need an upload even if their log position has not changed.
 
-        A partition is included if its backup was changed for this backup point or for the previous point. Any other
-        partition needed no upload last time, so it needs one only after its log position changes.
+        A partition is included if this draft or the previous draft has changed its backup. Any other partition needed
+        no upload for the previous backup point, so it needs one only after its log position changes.
         """
         return self._changed | self._changed_before
 
@@ -113,7 +113,9 @@ class Draft:
 
 
 def is_final(backup: PartitionBackup | None, registration: PartitionRegistration) -> bool:
-    """Whether a partition's backup is complete, because its last leader uploaded the whole log at shutdown."""
+    """Whether a partition's backup is complete, because the partition's last leader uploaded the whole log at
+    shutdown.
+    """
     if backup is None or not backup.is_final:
         return False
     # Losing its leader costs a partition one epoch.

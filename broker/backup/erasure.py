@@ -1,5 +1,5 @@
-"""Erasure gets deleted records out of the backup store. This module finds the objects that may hold deleted records.
-Their live data is then uploaded to new objects, so that the old objects can expire.
+"""*Erasure* is the removal of deleted records from the backup store. This module finds the objects that may hold
+deleted records. Their live data is then uploaded to new objects, so that the old objects can expire.
 
 Retention, DeleteRecords, compaction and topic deletion remove records from the logs, but not from the store. There, a
 deleted record can be in two places:
@@ -13,9 +13,9 @@ and the backup then forgets the old copies. So there is no list of all the objec
 But the backup always uses the newest copy of a record, so any forgotten copy is in an older object. This module tracks
 the newest object that may hold a deleted record. It assumes that all older objects may hold deleted records too.
 
-Objects are rewritten at most once per retention window, and the old objects expire a window later. So deleted records
-leave the store within two windows, plus the time of the rewrite. If the log start offset lies inside a batch, that
-whole batch stays, as it does on the broker's disk. This module does no I/O.
+Objects are rewritten at most once per backup window (`barnabas.backup.window.ms`), and the old objects expire one
+window later. So deleted records leave the store within two windows, plus the time of the rewrite. If the log start
+offset lies inside a batch, that whole batch stays, as it does on the broker's disk. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -32,13 +32,13 @@ Partitions = Mapping[PartitionKey, PartitionBackup]
 
 
 class Erasure:
-    """Tracks which backup objects may still hold deleted records. Long methods are generators, to allow time
-    slicing.
+    """Tracks which backup objects may still hold deleted records. Slow methods are generators, so that the caller can
+    pause between their steps.
     """
 
     def __init__(self) -> None:
         self.deleted_through = 0
-        """The number of the newest backup object that may hold deleted records, or 0 if there is none.
+        """Backup objects up to this object number may hold deleted records. 0 if no object does.
 
         An erasure pass rewrites objects to remove deleted records from the store. When a pass begins, this number is
         copied to `in_progress` and reset to 0. From then on, this number tracks only later deletions.
@@ -54,7 +54,7 @@ class Erasure:
         """
         self.cleaned: dict[PartitionKey, int] = {}
         """The compacted logs whose backup may still hold records that compaction has removed. Each value is the offset
-        up to which the log is compacted. The data comes from the log positions that the brokers last reported.
+        up to which the log is compacted. These offsets come from the brokers' latest reports.
         """
 
     def is_due(self, now_ms: int, window_ms: int) -> bool:

@@ -1,15 +1,15 @@
 """Deletes the backup points that are older than the retention window, and the objects that no newer point needs.
 
-Expiry has two steps. First, a new point records which points have expired. Writing it also proves that this cluster
-still owns the backup. Then the objects are deleted.
+Expiry has two steps. First, a new point records which points have expired. Writing that point also proves that this
+cluster still owns the backup. Second, the objects are deleted.
 
 If the store is full, the new point does not fit. `expire_in_full_store` handles that case:
 
 - A normal point also backs up the newest records, which need space. So the function instead writes a copy of the latest
   point, changed only to record the expiry.
-- If even that copy does not fit, the function deletes the expired objects first. Before deleting, it lists the store to
-  confirm that the newest point still belongs to this cluster. `backup verify` reports the deleted objects as missing
-  until a point has recorded the expiry.
+- If even that copy does not fit, the function deletes the expired objects first. Before deleting, it lists the store's
+  objects to confirm that the newest point still belongs to this cluster. `backup verify` reports the deleted objects as
+  missing until a point has recorded the expiry.
 """
 
 from __future__ import annotations
@@ -60,8 +60,8 @@ class Expiry:
         The window ends at the current time. A broker may start with its wall clock wrongly set ahead, and would then
         expire points too early. So a new backup coordinator distrusts the wall clock for a while.
 
-        During that period, the current time is capped at `found_ms` plus the coordinator's running time. `found_ms` is
-        the timestamp of the newest point that the coordinator found in the store.
+        During that period, the window ends no later than `found_ms` plus the time since the coordinator started.
+        `found_ms` is the timestamp of the newest point that the coordinator found in the store.
         """
         context, running_s = self._context, self._clock.monotonic() - self._started_s
         now_ms = min(context.point_clock.wall_ms(), context.replicas.retention_clock.wall_ms())
@@ -70,7 +70,7 @@ class Expiry:
         return now_ms - context.config.barnabas_backup_window_ms
 
     async def plan(self) -> None:
-        """Finds the backup points that are older than the retention window. Raises StoreError.
+        """Finds the backup points that were made before the start of the retention window. Raises StoreError.
 
         Nothing is deleted yet. The next backup point will record that these old points have expired.
         """

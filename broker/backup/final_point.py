@@ -1,7 +1,7 @@
 """Writes a final backup point after the broker has stopped serving, so that a clean shutdown loses no records.
 
 When a whole cluster stops, it loses its quorum and its backup coordinator along the way. So each stopping broker writes
-a point on its own:
+a point without the coordinator:
 
 - If no other broker has taken over a partition, this broker uploads the log up to its end, and marks the partition as
   *final*.
@@ -13,8 +13,8 @@ backup may lack the latest records. When the last broker stops, all partitions a
 then, and the point is marked as a clean stop. A single-node cluster needs only one point for a clean stop.
 
 After a clean stop, the operator may discard the disks and rely on the backup alone. But the backup coordinator, which
-normally checks the backup, has stopped too. So the broker that writes the last point also checks that point. It repairs
-the backup as far as its own logs allow.
+normally checks the backup, has stopped too. So the last broker to write a point also checks that point, and repairs the
+backup as far as its own logs allow.
 """
 
 from __future__ import annotations
@@ -152,8 +152,8 @@ def _snapshots(
     """Takes the log snapshots for the backup point that is written at shutdown. Returns (final, others).
 
     - `final` has the partitions that no other broker has taken over. Their snapshots reach the log end offset.
-    - `others` has any other partition for which this broker holds committed records that the backup lacks. These
-      snapshots reach the high watermark.
+    - `others` has each remaining partition whose backup lacks committed records that this broker holds. These snapshots
+      reach the high watermark.
     """
     final, others, node_id = {}, {}, context.config.node_id
     for replica in context.replicas:

@@ -158,7 +158,11 @@ class GuardedJob(NamedTuple, Generic[T]):
 
 
 def prepare_store(store: ObjectStore, new_id: Uuid, had_id: bool = False) -> tuple[Uuid, bool]:
-    """Gives the backup an id if it has none. Returns its id, and whether the store honours conditional writes."""
+    """Stores `new_id` as the backup's id if the store has none. Returns (the backup's id, whether the store honours
+    conditional writes).
+
+    If the caller has already found an id in the store (`had_id`), the store must still have the id `new_id`.
+    """
     if had_id:
         confirm_store(store, new_id)  # An empty store that has just taken its place must not get the same id.
     with suppress(ObjectExistsError):
@@ -184,8 +188,8 @@ def is_latest(store: ObjectStore, backup_id: Uuid, number: int) -> bool:
 def read_latest(store: ObjectStore, known: PointHeader | None) -> PointHeader | None:
     """Returns the header of the store's latest backup point, or None if the store has no points.
 
-    Raises BackupFormatError if that point is unreadable, unless the caller already has its header and passes it as
-    `known`.
+    `known` is a header that the caller already has. If the latest point is unreadable, this returns `known` if it is
+    that point's header, and otherwise raises BackupFormatError.
     """
     chain = Chain(store)
     number = max((known and chain.numbers(known.number - 1)) or chain.numbers(), default=0)
@@ -211,11 +215,11 @@ def read_time(store: ObjectStore, number: int, latest: PointHeader) -> int:
 def read_state(store: ObjectStore, header: PointHeader) -> tuple[bytes, str]:
     """Reads the backup's state (its partitions and their offset ranges) at the backup point that `header` describes.
 
-    Returns the encoded state, and a description of any damage. The state must be sent to another process, and pickling
-    it would be slow. So it is encoded in the format of a full backup point; read it with `decode_point`.
+    Returns (encoded state, description of any damage). The state must be sent to another process, and pickling it would
+    be slow. So it is encoded in the format of a full backup point; read it with `decode_point`.
 
-    If the requested point is damaged, this returns the state of an earlier point instead. The caller may use that older
-    state only to build the next point.
+    If the requested point is damaged, this returns the state of an earlier point instead. The caller must not use that
+    older state for anything but building the next point.
     """
     try:
         return encode_point(full_point(Chain(store).state(header.number))), ""
@@ -226,8 +230,9 @@ def read_state(store: ObjectStore, header: PointHeader) -> tuple[bytes, str]:
 def _state_before_damage(chain: Chain, latest: PointHeader) -> BackupState:
     """Returns a substitute for the backup's state, for use when the latest backup point is damaged.
 
-    The next point is built on this state. Its partitions and offset ranges come from an earlier full (non-incremental)
-    point, so that their records need not be uploaded again. If no full point is readable, the result has no partitions.
+    The next backup point is built on this substitute. The substitute's partitions and offset ranges come from an
+    earlier full (non-incremental) point, so that their records need not be uploaded again. If no full point is
+    readable, the result has no partitions.
     """
     numbers = range(latest.base, max(latest.oldest, latest.generation_start) - 1, -1)
     if (point := _first_full_point(chain, numbers)) is None:
@@ -246,7 +251,8 @@ def _first_full_point(chain: Chain, numbers: Sequence[int]) -> Point | None:
 
 
 def oldest_after_loss(store: ObjectStore, latest: PointHeader) -> PointHeader | None:
-    """Finds the new oldest backup point, if the point `latest.oldest` has disappeared from the store.
+    """Finds the backup point that now counts as the oldest, if the point `latest.oldest` has disappeared from the
+    store.
 
     Returns the header of the oldest full point that is still readable. Returns None if `latest.oldest` still exists, or
     if no full point is readable.
@@ -272,8 +278,8 @@ def compare_with_restored(store: ObjectStore, latest: PointHeader) -> tuple[Poin
 
 
 def append_point(store: ObjectStore, backup_id: Uuid, number: int, data: bytes) -> None:
-    """Writes an encoded backup point. Raises WrongStoreError unless the store has the expected id and the previous
-    point.
+    """Writes an encoded backup point. Raises WrongStoreError unless the store has the id `backup_id` and still contains
+    the previous point.
 
     Both checks are needed. A store that was rolled back to a snapshot keeps its id, but lacks the previous point.
     """
@@ -289,7 +295,7 @@ def append_point(store: ObjectStore, backup_id: Uuid, number: int, data: bytes) 
 
 
 def find_oldest(store: ObjectStore, latest: PointHeader, since_ms: int) -> PointHeader:
-    """Returns the header of the oldest backup point to keep, which is always a full point.
+    """Returns the header of the oldest backup point to keep. That point is always a full (non-incremental) one.
 
     This point and the later ones allow a restore to any time since `since_ms`.
     """

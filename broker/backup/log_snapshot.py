@@ -36,8 +36,7 @@ class Piece(NamedTuple):
 
 
 class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
-    """A log's offsets and list of segments at the instant that a backup point captures. This instant is called the
-    *cut*.
+    """A log's offsets and list of segments at the *cut*: the instant whose state is saved in a backup point.
 
     The records are uploaded some time after the cut, and compaction may run in between. Suppose that a key has one
     record before the cut, and a newer record after the cut. Compaction removes the older record, and the backup point
@@ -62,8 +61,8 @@ class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
     log_end_offset: int
     """The log end offset when the snapshot was taken.
 
-    A snapshot is reused only while its fields match the log, and must not be reused after the last segment has grown.
-    Every append changes the log end offset, so comparing this field detects the growth.
+    A snapshot is reused only while its fields match the log, and must not be reused after an append. Every append
+    changes the log end offset, so comparing this field detects appends.
     """
 
     @classmethod
@@ -121,7 +120,7 @@ class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
         return -1 if epoch is None else epoch
 
     def divergence(self, last_offset: int, last_epoch: int) -> int:
-        """Returns an offset from which the log differs from its backup, or -1 if the log agrees with the backup.
+        """Returns the offset from which the log may differ from its backup, or -1 if the two agree.
 
         `last_offset` and `last_epoch` are the offset and leader epoch of the backup's last record.
         """

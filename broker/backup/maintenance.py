@@ -92,7 +92,7 @@ class Maintenance:
         return chosen
 
     def advance(self, draft: Draft, *, has_stale: bool) -> Generator[None, None, bool]:
-        """Records that the re-uploads chosen by `plan` are done.
+        """Marks the re-uploads chosen by `plan` as done.
 
         Returns True if this completes the erasure of deleted records from the backup.
         """

@@ -1,8 +1,8 @@
-"""The backup's calls between brokers, which travel as MessagePack in the private API
+"""The calls that brokers make to each other for the backup. They are sent as MessagePack through the private API
 (`protocol/extensions/backup_api.py`).
 
-Brokers of different releases exchange them during an upgrade, so existing fields must stay as they are. New fields must
-come last and have defaults.
+Brokers of different releases exchange these calls during an upgrade, so existing fields must stay as they are. New
+fields must come last and have defaults.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ class Position(msgspec.Struct, frozen=True, array_like=True, gc=False):
     compacted_bytes: int = 0
     """The log's size in bytes. Only set for a compacted log."""
     committed_bytes: int = -1
-    """The size of a compacted log's batches between its start and `end_offset`; -1 if unknown."""
+    """The size of a compacted log's batches between its first local offset and `end_offset`; -1 if unknown."""
     local_start_offset: int = -1
     """The first offset that a tiered log still has on the local disk. It is -1 if the log is not tiered, or if the
     reporting broker runs an earlier release.
@@ -49,7 +49,8 @@ class Span(msgspec.Struct, frozen=True, array_like=True, gc=False):
     start_offset: int
     end_offset: int
     is_divisible: bool = False
-    """Whether a partial upload of this offset range is kept. The uploaded part must begin at the start of the range."""
+    """Whether the upload is kept even if it covers only part of this offset range. The uploaded part must begin at the
+    start of the range."""
     needs_all_records: bool = False
     """Whether the upload must be discarded if compaction has removed a record from this offset range."""
     is_optional: bool = False
@@ -61,7 +62,8 @@ class Span(msgspec.Struct, frozen=True, array_like=True, gc=False):
     differs.
     """
     is_repair: bool = False
-    """Whether this offset range replaces a damaged copy in the backup. The upload is then kept even if it has gaps."""
+    """Whether this offset range is uploaded to replace a damaged copy in the backup. The upload is then kept even if it
+    has gaps."""
 
 
 class Task(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -104,8 +106,8 @@ class TaskResult(msgspec.Struct, array_like=True):
     key: PartitionKey
     spans: list[SpanResult]
     diverges_at: int = -1
-    """An offset from which the log differs from the backup, or -1 if no difference was found. If they differ, nothing
-    was uploaded.
+    """An offset from which the log differs from the backup, or -1 if no difference was found. If there is a difference,
+    nothing was uploaded.
     """
 
 
@@ -144,7 +146,7 @@ class Poll(msgspec.Struct, frozen=True, tag=True):
     """
 
     url: str
-    """The coordinator's backup URL, followed by the id of the encryption secret if there is one."""
+    """The backup URL that the backup coordinator uses, followed by the id of the encryption secret if there is one."""
 
 
 class Pause(msgspec.Struct, frozen=True, tag=True):
@@ -199,8 +201,8 @@ class Reply(msgspec.Struct, frozen=True, omit_defaults=True):
     uploaded: Uploaded | None = None
     metadata_batch: tuple[int, int] | None = None
     settings: dict[str, str | None] | None = None
-    """This broker's values of the settings that should be equal on all nodes, such as retention. The backup stores them
-    in order to configure restored nodes.
+    """This broker's values for settings such as retention, which should be equal on all nodes. The backup stores the
+    values in order to configure restored nodes.
 
     This field is set only in the reply to `Poll`. Brokers of earlier releases never set it.
     """

@@ -18,8 +18,8 @@ def encode_image(image: MetadataImage) -> bytes:
 
 
 class MetadataDigest:
-    """Computes and caches a hash of the metadata that a restore uses. It ignores leaders, in-sync replicas, broker
-    epochs and producer ids, because these change in an idle cluster too.
+    """Computes and caches a hash of the metadata that a restore uses. The hash ignores leaders, in-sync replicas,
+    broker epochs and producer ids, because these change even in an idle cluster.
     """
 
     def __init__(self, executor: Executor) -> None:

@@ -22,11 +22,11 @@ instead:
 When the owner deletes the latest point's record from its metadata log, it also writes a new point at once. The new
 point refers to a newer record.
 
-A takeover can happen by accident. A node that starts while its disk is not mounted restores itself from the backup, and
-so takes the backup over. Later, the node starts with its real disk again. It takes the backup back automatically if
-nothing is lost that way: the restored node must have stopped cleanly and received no records. Otherwise the operator
-decides, by naming the restore in `barnabas.backup.take.over`. The points that the restored node wrote are kept until
-they expire.
+A restored cluster can take over a backup by accident. A node that starts while its disk is not mounted restores itself
+from the backup, and so takes the backup over. Later, the node starts with its real disk again. It takes the backup back
+automatically if nothing is lost that way: the restored node must have stopped cleanly and received no records.
+Otherwise the operator decides, by naming the restore in `barnabas.backup.take.over`. The points that the restored node
+wrote are kept until they expire.
 """
 
 from __future__ import annotations
@@ -90,8 +90,8 @@ def generation_of(image: MetadataImage, cluster_id: str) -> str:
 async def check_ownership(latest: PointHeader, context: BackupContext, brokers: Brokers) -> None:
     """Checks that this cluster may continue the backup, and raises FencedError if not. May raise StoreError.
 
-    `latest` is the newest backup point in the store. The caller must first read `latest`, and then wait until this
-    broker's cluster metadata is up to date.
+    `latest` is the newest backup point in the store. After reading that point, and before this call, the caller must
+    wait until this broker's cluster metadata is up to date.
     """
     try:
         await _check_writer(latest, context, brokers)
@@ -133,9 +133,9 @@ def record_of(point: PointHeader) -> tuple[int, int, int]:
 async def forget_contradicted_records(context: BackupContext) -> None:
     """Deletes outdated proofs that this cluster owns its backup. This runs at each start of the broker.
 
-    Whenever this broker writes a backup point, it saves a proof: the offset, epoch and timestamp of its latest metadata
-    record. Someone may later replace the metadata log with an older copy. A proof is outdated if the metadata log ends
-    before the proof's offset, or has a different record at that offset.
+    Whenever this broker writes a backup point, it saves a proof: the offset, epoch and timestamp of the latest record
+    in its metadata log. But the metadata log may later be replaced with an older copy. A proof is outdated if the
+    metadata log ends before the proof's offset, or has a different record at that offset.
     """
     file = context.known_store
     reached = [each for each in file.store.metadata_records if each[0] <= context.image().offset]
@@ -152,8 +152,10 @@ async def _find_batch(offset: int, context: BackupContext) -> tuple[int, int] | 
 async def _find_batch_on_brokers(
     offset: int, context: BackupContext, brokers: Brokers
 ) -> tuple[tuple[int, int] | None, list[int]]:
-    """Asks the other brokers for the metadata batch at an offset. Returns its epoch and timestamp (None if not found),
-    and the ids of the brokers that could not be asked.
+    """Asks the other brokers for the metadata batch at an offset. Returns a pair:
+
+    - the batch's epoch and timestamp, or None if the batch was not found
+    - the ids of the brokers that could not be asked
     """
     absent = []
     for broker_id in sorted(context.image().cluster.brokers.keys() - {context.config.node_id}):
@@ -179,7 +181,7 @@ def generation_to_replace(context: BackupContext) -> str | None:
 
 
 async def _may_take_over(latest: PointHeader, context: BackupContext, brokers: Brokers) -> bool:
-    """Whether this cluster may take its backup back from another cluster. Raises StoreError.
+    """Whether this cluster may reclaim its backup from another cluster. Raises StoreError.
 
     The other cluster was restored from the backup, and has since written the backup point `latest`.
     """

@@ -9,8 +9,9 @@ Pausing the high watermarks is enough, because nothing acts on a record before t
 consumer, no transaction marker and no response to acks=all. So nothing in the cut can depend on a record outside the
 cut.
 
-Appends continue during the pause. The pause lasts one round trip, and never waits for the store. If the pause exceeds
-its time limit, the cut is discarded. The limit is normally 50 ms, and grows to at most 1 s on a slow network.
+Appends continue during the pause. The pause lasts one round trip, and never waits for the backup's object store. If the
+pause exceeds its time limit, the cut is discarded. The limit is normally 50 ms, and grows to at most 1 s on a slow
+network.
 """
 
 from __future__ import annotations
@@ -84,8 +85,8 @@ class Participant:
         return Reply()
 
     def _resume(self) -> bool:
-        """Lets the high watermarks advance again after their pause for a backup point. Returns whether they were still
-        paused.
+        """Lets the high watermarks advance again after their pause for a backup point. Returns False if the pause had
+        already ended, for example by timing out.
         """
         timer, self._pause_timer = self._pause_timer, None
         if timer is None:

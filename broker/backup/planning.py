@@ -38,11 +38,11 @@ size.
 class Plan(NamedTuple):
     target: PartitionBackup
     """The partition's backup as it should be after the planned upload. It already has the new start and end offsets.
-    But its list of offset ranges lacks those that are still to be uploaded.
+    But it does not yet list the offset ranges that are still to be uploaded.
     """
     task: Task | None
     replaces_intact: bool = False
-    """Whether the plan is to replace a usable backup of the log with a new upload of the whole log.
+    """Whether the plan uploads the whole log again, to replace a backup that is still usable.
 
     If the new upload lacks batches that the existing backup has, the upload is discarded.
     """
@@ -51,7 +51,7 @@ class Plan(NamedTuple):
 class Applied(NamedTuple):
     backup: PartitionBackup
     is_at_cut: bool
-    """Whether the upload has reached the partition's end offset for the new backup point (a restorable snapshot).
+    """Whether the upload has reached the offset at which the partition ends in the new backup point.
 
     If not, `backup` describes what is backed up so far, and the next upload continues from there.
     """
@@ -121,10 +121,10 @@ def _whole_log(target: PartitionBackup, position: Position) -> Plan:
 
 
 def _spans_with_gaps(backup: PartitionBackup) -> list[Span]:
-    """Returns the offset spans to upload again in order to fill the backup's gaps.
+    """Returns the offset spans that must be uploaded again to fill the backup's gaps.
 
-    A gap can lie inside a backed-up offset range, or between two ranges. Each span covers one whole range, from the end
-    of the previous range on. Only the spans that overlap a gap are returned.
+    A gap can lie inside a backed-up offset range, or between two ranges. So each span reaches from the end of one range
+    to the end of the next. Only the spans that overlap a gap are returned.
     """
     spans, start = [], backup.ranges[0].start_offset
     for each in backup.ranges if backup.gaps else ():
@@ -215,8 +215,8 @@ def _loses_batches(backup: PartitionBackup, uploaded: SpanResult) -> bool:
 
 
 def _unfinished(target: PartitionBackup, ranges: tuple[Range, ...], gaps: tuple[Gap, ...]) -> PartitionBackup:
-    """Returns a partly uploaded backup of a partition. Its leader epoch is -1, so that the partial backup is compared
-    with the log again before the next upload.
+    """Returns a partly uploaded backup of a partition. The backup's leader epoch is set to -1, so that the backup is
+    compared with the log again before the next upload.
     """
     kept = tuple(each for each in gaps if ranges and each.start_offset < ranges[-1].end_offset)
     return replace(target, leader_epoch=-1, ranges=ranges, gaps=kept)

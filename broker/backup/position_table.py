@@ -1,4 +1,4 @@
-"""Tracks the log positions that a broker reports for backup points, one for each partition that the broker leads.
+"""Tracks the position of each log that a broker leads. The broker reports these positions for backup points.
 
 A *cut* is the instant that a backup point captures. A log's *position* is its offsets at a cut, such as the log start
 offset and the high watermark.
@@ -25,22 +25,22 @@ Replicas = Mapping[PartitionKey, Replica]
 
 
 class PositionTable:
-    """The log positions of the partitions that this broker leads. Long methods are generators, to allow time
-    slicing.
+    """The log positions of the partitions that this broker leads. Methods that can take a long time are generators, so
+    that they can run in time slices.
     """
 
     def __init__(self) -> None:
         self.snapshots: dict[PartitionKey, LogSnapshot] = {}
         self.digest = b""
-        """The id of this broker's latest report to the backup coordinator. A report lists the offsets (positions) of
-        the logs that this broker leads.
+        """The id of this broker's latest report to the backup coordinator. A report has the position (start offset,
+        high watermark and so on) of each log that this broker leads.
 
         A report gets a new id only if it differs from the previous report. The id is empty before the first report.
         """
         self._positions: dict[PartitionKey, Position] = {}
         self._outdated: dict[PartitionKey, None] = {}
-        """The partitions whose log snapshot has changed or been removed since this broker last reported its positions
-        to the backup coordinator.
+        """The partitions whose entry in `snapshots` has changed or been removed since this broker last reported its
+        positions to the backup coordinator.
         """
         self._incomplete: dict[PartitionKey, None] = {}
         """The compacted logs whose last reported position had no size (`Position.committed_bytes`), because computing
@@ -78,11 +78,11 @@ class PositionTable:
         return found
 
     def report(self, found: Mapping[PartitionKey, Position | None], cut: Uuid, known_digest: bytes) -> Reply:
-        """Stores the log offsets (positions) in `found`, and builds the reply that reports them to the backup
+        """Saves the log offsets (positions) from `found`, and builds the reply that reports them to the backup
         coordinator.
 
-        `known_digest` identifies the last report that the coordinator received. If that was this table's latest report,
-        the reply lists only the changes. Otherwise it lists all positions.
+        `known_digest` identifies the last report that the coordinator received. If it matches this table's latest
+        report, the reply lists only the changes. Otherwise it lists all positions.
         """
         is_known = bool(known_digest) and known_digest == self.digest
         changed, removed = [], []
@@ -106,7 +106,7 @@ class PositionTable:
         return Reply(digest=self.digest, positions=list(self._positions.values()))
 
     def read_digest(self, replicas: Replicas) -> Generator[None, None, bytes]:
-        """Checks whether the logs still have the offsets that this broker last reported to the backup coordinator.
+        """Checks whether the offsets in this broker's last report to the backup coordinator are still current.
 
         If so, returns the id of that report (`digest`). Otherwise returns empty bytes.
         """
@@ -145,8 +145,8 @@ def _find_changed(
 
     Returns (the number of examined replicas, a new snapshot of each changed log).
 
-    Every field of a snapshot is compared with the log. The comparison is inlined, because it runs for every idle
-    partition.
+    Every field of a snapshot is compared with the log. The comparison is inlined, because it runs for every partition,
+    even an idle one.
     """
     count, changed = 0, {}
     for key, replica in replicas:

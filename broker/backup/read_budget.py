@@ -1,4 +1,4 @@
-"""Limits the bytes that the backup's checks read back, because clouds bill downloads."""
+"""Limits how many bytes the checks of the backup download, because cloud providers charge for downloads."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ DAY_S: Final = 86_400
 DAYS_PER_PASS: Final = 7
 DAILY_BYTES_MIN: Final = 64 << 20
 CHECK_BYTES_MAX: Final = 64 << 20
-"""The largest read budget that one check of the backup can get, in bytes. The limit keeps each check short, so a large
-backup takes more checks to cover.
+"""The largest read budget that one check of the backup can get, in bytes. The limit keeps each check short. In return,
+more checks are needed to cover a large backup.
 """
 SAVED_BYTES_MAX: Final = 4 << 20
-"""The most bytes of unused read budget that carry over from one backup check to the next.
+"""The limit on the unused read budget, in bytes, that carries over from one backup check to the next.
 
 A new `ReadBudget` also starts with this many bytes.
 """
@@ -25,7 +25,7 @@ class ReadUsage(NamedTuple):
 
 
 class ReadBudget:
-    """A token bucket that limits the bytes that backup checks read.
+    """A token bucket that limits how many bytes the checks of the backup may read.
 
     A check reads whole objects, so it can exceed the budget. The following checks then read no data until the budget
     has recovered.

@@ -1,8 +1,9 @@
 """Plans the re-upload of offset ranges that the backup already has. Does no I/O.
 
-Consolidation, erasure and repair each re-upload ranges in *passes* over all partitions. A pass is done in parts, one
-part with each new backup point (a restorable state of the cluster). Each part continues where the previous part
-stopped. So a pass eventually reaches the last partition, even if the first partitions always have new work.
+Ranges are re-uploaded to merge small ranges (consolidation), to get deleted records out of the backup (erasure), and to
+repair damage. Each of these jobs makes *passes* over all partitions. A pass is done in parts, one part with each new
+backup point (a restorable state of the cluster). Each part continues where the previous part stopped. So a pass
+eventually reaches the last partition, even if the first partitions always have new work.
 
 The backup of a compacted log must not mix ranges from before and after a compaction (planning.py says why). So a
 re-uploaded range replaces the old ranges only if it has the same size. An equal size shows that compaction has not
@@ -21,9 +22,7 @@ from storage.backup.data_objects import RANGE_BYTES_MAX
 from storage.backup.points import PartitionBackup, PartitionKey, Range
 
 COMPACTED_BYTES_MAX: Final = 16 << 20
-"""Consolidation may upload a whole compacted log again, just to merge small offset ranges in the backup. It does so
-only for logs up to this size.
-"""
+"""The size limit for uploading a whole compacted log again just to merge its small ranges in the backup."""
 
 ChooseGroups = Callable[[Sequence[Range]], Iterable[Sequence[Range]]]
 """A function that chooses which of a partition's backed-up offset ranges to upload again, and groups them. Each group
@@ -44,9 +43,9 @@ class RewritePass:
     ) -> None:
         """Prepares a pass over the partitions in `keys`. `choose` selects the offset ranges to re-upload.
 
-        Compaction may have changed a selected range since it was backed up. The only way to replace such a range is to
-        upload the partition's whole log. A log larger than COMPACTED_BYTES_MAX is uploaded whole only if `is_required`
-        is set. Otherwise the backup keeps the old range.
+        Compaction may have changed a selected range since it was backed up. The backup's copy of such a range can only
+        be replaced by uploading the partition's whole log. A log larger than COMPACTED_BYTES_MAX is uploaded whole only
+        if `is_required` is set. Otherwise the backup keeps the old range.
         """
         self._keys = list(keys)
         self._choose = choose
@@ -60,7 +59,8 @@ class RewritePass:
     def plan(self, logs: Logs, budget: int, chosen: dict[PartitionKey, list[Span]]) -> Generator[None, None, None]:
         """Picks the next offset ranges (spans) to re-upload, and adds them to `chosen`.
 
-        The picked ranges have about `budget` bytes in total. This generator yields to allow time slicing.
+        The picked ranges have about `budget` bytes in total. This generator yields after each partition, so that the
+        caller can let other work run.
         """
         index, offset = self._planned = self._done
         while index < len(self._keys) and (key := self._keys[index]) not in chosen:
@@ -76,9 +76,8 @@ class RewritePass:
             yield
 
     def advance(self) -> bool:
-        """Moves the pass past the offset ranges that `plan` last chose, even if some of their uploads failed. Returns
-        whether the pass has ended.
-        """
+        """Marks the offset ranges from the last `plan` call as done, even if some of their uploads failed. Returns
+        whether the pass has ended."""
         self._done = self._planned
         return self._done[0] == len(self._keys)
 

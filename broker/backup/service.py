@@ -1,7 +1,7 @@
 """The backup service of one broker.
 
-It answers the backup coordinator's calls and keeps the backup's status. On the active broker with the lowest id, it
-also runs the coordinator.
+One backup coordinator directs the backup of the whole cluster. The service answers the coordinator's calls, and keeps
+the backup's status. On the active broker with the lowest id, the service also runs the coordinator.
 """
 
 from __future__ import annotations
@@ -57,8 +57,8 @@ from storage.backup.times import dates_order_points
 from storage.remote.errors import StoreError, StoreFullError
 
 QUIET_INTERVALS: Final = 3
-"""The number of backup intervals for which routine failures, such as a leader election, are tolerated. After that, the
-backup's status reports the failure."""
+"""The number of backup intervals for which the backup may keep failing for routine reasons, such as a leader election.
+After that time, the backup's status reports the failure."""
 SLOW_POINT_S: Final = 30.0
 WARNING_INTERVAL_S: Final = 60.0
 CLOCK_SKEW_MS: Final = 60_000
@@ -82,8 +82,8 @@ class BackupService:
         self._warnings = LogThrottle(WARNING_INTERVAL_S)
         self._started_s = self._succeeded_s = self._clock.monotonic()
         self._fence: FencedError | None = None
-        """The error that showed that another cluster owns the backup, or None. While it is set, this broker writes no
-        backup points.
+        """The error from which this broker learned that another cluster owns the backup, or None. While this field is
+        set, this broker writes no backup points.
         """
         self._failure: Verdict | None = None
         self._reported = BackupStatus(reason="no point has been made and checked since the start")
@@ -153,7 +153,7 @@ class BackupService:
     def age_s(self) -> float:
         """The number of seconds since the backup last had all committed records.
 
-        If that is unknown, this is the time since the process started.
+        If the backup's age is unknown, the result is the time since this process started.
         """
         return (age_ms if (age_ms := self.status.age_ms) >= 0 else self._age_ms(None)) / 1000
 
@@ -167,8 +167,8 @@ class BackupService:
     def may_change_tiered_storage(self) -> bool:
         """Whether this cluster may write to and delete from tiered storage.
 
-        The result is False if another cluster has taken over the backup, because both clusters use the same remote
-        segments. It is also False at startup, until it is known which cluster owns the backup.
+        The result is False if another cluster has taken over the backup, because that cluster uses the same remote
+        segments as this one. It is also False at startup, until it is known which cluster owns the backup.
         """
         status = self.status
         # While it starts, it is not known yet whose backup this is.
@@ -186,7 +186,7 @@ class BackupService:
         return max(self._context.point_clock.wall_ms(), status.point_ms, status.current_ms + status.age_ms)
 
     def may_delete(self, segment_id: Uuid, time_ms: int) -> bool:
-        """Whether a remote segment may be deleted, because no backup point needs it any more.
+        """Whether a remote segment may be deleted. That is the case once no backup point needs the segment any more.
 
         `time_ms` is when the segment was marked for deletion. A segment has to pass two stages, so the first call for a
         segment always returns False:
@@ -305,7 +305,7 @@ class BackupService:
 
         - The operator has ordered this cluster to take the backup over.
         - The backup URL led to another cluster's store for a while, and now leads to this cluster's store again.
-        - The metadata record that proves ownership was missing on all brokers, and a broker now has that record.
+        - No reachable broker had the metadata record that proves this cluster's ownership, but now a broker has it.
 
         Raises FencedError if the backup stopped because of the missing record, and the record is still missing.
         """
@@ -380,8 +380,8 @@ class BackupService:
         """Saves the backup id that was found in the store. If it differs from the id saved earlier, reports that the
         store has been replaced.
 
-        The report is cleared when the URL leads to the earlier store again. It is also cleared after a retention
-        window, because the earlier store's backup points would have expired by then anyway.
+        The report is cleared when the URL leads to the earlier store again. It is also cleared after
+        `barnabas.backup.window.ms`, because the earlier store's backup points would have expired by then anyway.
         """
         if found == ZERO_UUID:
             return
@@ -392,7 +392,7 @@ class BackupService:
         context.replicas.safeguards.update(Reason.BACKUP_STORE_REPLACED, str(context.store.location), detail)
 
     async def stop(self, *, is_clean: bool) -> None:
-        """Stops the backup, and writes a final point if `is_clean`. The broker must have stopped serving."""
+        """Stops the backup, and writes a final backup point if `is_clean`. The broker must have stopped serving."""
         if self._task is None:
             return
         self.shared_disk.stop()

@@ -27,7 +27,9 @@ class State(enum.StrEnum):
 
 
 class Instant(NamedTuple):
-    """A moment by both the monotonic and the wall clock. Comparisons and ages use the monotonic time."""
+    """A point in time, with readings from both the monotonic clock and the wall clock. Comparisons and ages use the
+    monotonic time.
+    """
 
     monotonic_s: float
     wall_ms: int
@@ -35,8 +37,8 @@ class Instant(NamedTuple):
     def earlier(self, time_ms: int, age_ms: int = -1) -> Instant | None:
         """Returns an earlier instant, whose wall time is `time_ms`. Returns None if `time_ms` is -1.
 
-        The result's monotonic time is `age_ms` before this instant's. If `age_ms` is not given, the difference between
-        the two wall times is used.
+        On the monotonic clock, the result lies `age_ms` before this instant. If `age_ms` is not given, the difference
+        between the two wall times is used.
         """
         age_ms = max(self.wall_ms - time_ms, 0) if age_ms < 0 else age_ms
         return None if time_ms < 0 else Instant(self.monotonic_s - age_ms / 1000, time_ms)
@@ -54,8 +56,8 @@ class CheckResult(msgspec.Struct, frozen=True):
     """Why the backup's checks cannot be run, even after retries; empty if they can."""
     damaged_objects: tuple[str, ...] = ()
     damaged_segments: tuple[Uuid, ...] = ()
-    """The ids of damaged remote segments. Every check of the backup reads these segments and the `damaged_objects`
-    again, so that unrepaired damage stays reported.
+    """The ids of damaged remote segments. Every check of the backup rereads these segments and the `damaged_objects`,
+    so that unrepaired damage stays reported.
     """
 
 
@@ -66,7 +68,7 @@ class Evidence(NamedTuple):
     check: CheckResult
     """What the periodic checks of the backup have found.
 
-    Damage is also recorded here if the backup URL suddenly leads to different storage, such as another bucket.
+    If the backup URL suddenly leads to different storage, such as another bucket, that is recorded here as damage too.
     """
     failure: Verdict | None = None
     """Why the last attempt to bring the backup up to date failed."""
@@ -77,12 +79,12 @@ class Evidence(NamedTuple):
     reported: Verdict | None = None
     """The last known state of the backup, with its reason. Normally this state comes from the backup coordinator.
 
-    If this broker becomes the backup coordinator, it keeps the last known state at first. The field becomes None once
-    this broker has updated and checked the backup itself.
+    If this broker becomes the backup coordinator, it keeps this value until it has updated and checked the backup
+    itself. The field then becomes None.
     """
     stalled_s: float = 0.0
-    """For how many seconds this broker's backup service has made no progress. A gap of a few backup intervals is
-    tolerated, and is given as 0.
+    """For how many seconds this broker's backup service has made no progress. The value stays 0 for the first few
+    backup intervals without progress.
 
     On the backup coordinator, progress is a successful update of the backup. On other brokers, progress is receiving
     the backup coordinator's status. This field reveals backup storage that hangs without raising an error.
@@ -125,7 +127,7 @@ class BackupStatus(msgspec.Struct, frozen=True):
     """
     oldest_ms: int = -1
     """The time of the oldest backup point that can be restored, or -1 if the points' timestamps are unreliable. While
-    it is -1, no segment is deleted from tiered storage.
+    it is -1, any remote segment may still be needed for a restore, so none is deleted from tiered storage.
     """
     is_owner: bool = False
     """Whether this cluster has confirmed that it owns the backup."""
@@ -133,19 +135,23 @@ class BackupStatus(msgspec.Struct, frozen=True):
     """Whether this cluster shares its remote segments with another cluster that owns the backup.
 
     For example, a second cluster is restored from the backup and takes the backup over. Both clusters then read the
-    same remote segments. A copy of this cluster's directories can have the same effect.
+    same remote segments. The same can happen if a second cluster is started from a copy of this cluster's directories.
     """
     proven_point: int = 0
     """The number of the latest backup point that a check has found fully restorable. It is 0 if there is no such point,
     or if damage has been found since."""
     proven_ms: int = -1
-    """The wall-clock start time of the backup's latest successful check. A successful check finds no damage."""
+    """The wall-clock start time of the backup's latest successful check. A check is successful if it finds no
+    damage.
+    """
     age_ms: int = -1
     proven_age_ms: int = -1
-    """The time since the start of the backup's latest successful check, by the monotonic clock. -1 if there is none."""
+    """The time since the start of the backup's latest successful check, by the monotonic clock. -1 if there was no such
+    check.
+    """
     unproven_ms: int = -1
-    """The time since the start of the backup's latest successful check. If no check has succeeded, this is the time
-    since the start of this process.
+    """How long the backup has gone without a successful check. The time counts from the start of the latest successful
+    check, or from the start of this process if no check has succeeded.
     """
     check: CheckResult = CheckResult()
     backup_id: Uuid = ZERO_UUID
@@ -154,8 +160,8 @@ class BackupStatus(msgspec.Struct, frozen=True):
     changes the URL.
     """
     choices: Choices = ()
-    """For each partition whose replicas had diverged, which replica's records the latest backup point holds (see
-    choices.py)."""
+    """Says, for each partition whose replicas had diverged, which replica supplied the records in the latest backup
+    point (see choices.py)."""
 
     def as_entries(self) -> dict[str, str]:
         """Returns the status as DescribeConfigs shows it."""
@@ -192,8 +198,8 @@ class UnsupportedError(BackupError):
 
 
 class RetryError(BackupError):
-    """The attempt to make a backup point failed because of an ordinary race, such as a leader election, and should be
-    repeated.
+    """An attempt to make a backup point failed because of an ordinary race, such as a leader election. The caller
+    should try again.
     """
 
 

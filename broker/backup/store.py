@@ -1,4 +1,4 @@
-"""Runs the backup's jobs on its store, and retries them after transient failures."""
+"""Runs jobs on the backup's object store, and retries them after transient failures."""
 
 from __future__ import annotations
 
@@ -33,7 +33,8 @@ class BackupStore(NamedTuple):
         """The store's URL, followed by the id of its encryption secret if there is one. Brokers compare this text to
         check that they use the same backup.
 
-        Older releases expect only the URL. So for an encrypted backup they see a mismatch, and refuse to take part.
+        Older releases expect only the URL. So for an encrypted backup they see a mismatch, and refuse to take part in
+        the backup.
         """
         return str(self.location) + (f"{ENCRYPTED_MARK}{self.secret.id.hex()}" if self.secret else "")
 

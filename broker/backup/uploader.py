@@ -1,7 +1,7 @@
 """Uploads offset ranges of many logs to the backup store, in as few objects as possible.
 
-For each object, a thread finds the byte ranges in the segment files, and opens those files. The I/O process then reads
-and uploads the bytes. If retention, compaction or truncation changes a log meanwhile, that log's upload stays
+For each object, a thread finds the byte ranges in the segment files, and opens those files. The node's I/O process then
+reads and uploads the bytes. If retention, compaction or truncation changes a log meanwhile, that log's upload stays
 unfinished, and the other logs continue. An offset range that the backup coordinator has requested is called a *span*.
 
 An object holds data from about 2,000 segment files at most (`FILES_MAX`). So if 10,000 of a broker's partitions get new
@@ -33,19 +33,19 @@ FILES_MAX: Final = 2000
 """Once an object for the backup store has data from this many segment files, the uploader starts a new object."""
 SCARCE_FILES_MAX: Final = 32
 RANGES_AT_ONCE: Final = 64
-"""How many offset ranges the uploader's thread looks up in the segment files before it takes a break.
+"""How many offset ranges the uploader's thread looks up in the segment files between two pauses.
 
-The breaks are needed because the thread competes with the event loop for the GIL. While the thread runs, each system
+The pauses are needed because the thread competes with the event loop for the GIL. While the thread runs, each system
 call of the event loop is followed by a wait for the GIL.
 """
 FIRST_OBJECT_S: Final = 15.0
-"""How long the upload of one object should take during the first backup.
+"""The target duration of one object's upload during the first backup. Objects are sized accordingly.
 
 `barnabas init` waits for signs of progress, and it sees progress only when an object is finished.
 """
 BACKLOG_BYTES: Final = 1 << 30
-"""The number of bytes after which a broker ends an upload, even if there is more to upload. The backup coordinator
-keeps the uploaded part, and starts another upload for the rest.
+"""A broker ends an upload after this many bytes, even if more data is waiting. The backup coordinator keeps the
+uploaded part, and starts another upload for the rest.
 
 That way, a failure during a long first backup loses little work. Only the offset ranges that are marked
 `Span.is_divisible` can be split between uploads.
@@ -58,7 +58,7 @@ class _SpanUpload:
     span: Span
     result: SpanResult
     open_ranges: int = 0
-    """How many parts of this offset range (span) have been located in the segment files, but are not uploaded yet."""
+    """How many parts of this offset range (span) have been looked up in the segment files, but not yet uploaded."""
     is_planned: bool = False
     has_lost_segments: bool = False
 
@@ -83,7 +83,7 @@ class Uploader:
         self, backup_id: Uuid, number: int, snapshots: Mapping[PartitionKey, LogSnapshot], tasks: Sequence[Task]
     ) -> Uploaded:
         """Uploads the offset ranges that `tasks` request, reading them from the log snapshots. The new objects in the
-        store belong to backup point `number`.
+        store belong to the backup point with the given `number`.
         """
         uploaded, uploads = Uploaded(), []
         slicer = TimeSlicer(self._environment.clock)
@@ -138,7 +138,7 @@ class Uploader:
 
 
 def _add_result(planned: _PlannedRange, key: str, uploaded: UploadedRange) -> None:
-    """Records that one part of a span has been uploaded. A span is an offset range that the backup coordinator has
+    """Notes that one part of a span has been uploaded. A span is an offset range that the backup coordinator has
     requested, and a large span is uploaded in several parts.
 
     Normally each part adds one `Range` to the span's result. If a part has no intact batch, the previous `Range` is

@@ -4,10 +4,11 @@ The store can change behind the writer's back in three ways:
 
 - Another writer adds a point. Points are created with a conditional write, so this writer's next point fails because
   its number is taken.
-- The URL leads to a different store, for example because a volume was unmounted. Every upload and every point checks
-  the store's id to detect that. If the different store is empty, it gets a new id, so that a switch back to the first
-  store is detected too.
-- The store is reset to a snapshot. It keeps its id, so the writer also checks that the previous point exists.
+- The backup's URL now leads to a different store, for example because a volume was unmounted. Every upload and every
+  point checks the store's id to detect that. If the different store is empty, it gets a new id, so that a switch back
+  to the first store is detected too.
+- The store is reset to an earlier state, such as a volume snapshot. It keeps its id, so the writer also checks that the
+  previous point exists.
 
 In each case the writer reads the backup again, and continues only if this cluster still owns it (ownership.py).
 
@@ -60,7 +61,7 @@ from storage.remote.errors import ObjectExistsError
 from storage.remote.jobs import PutObject
 
 POINTS_PER_FULL: Final = 120
-"""How often a backup point is full instead of incremental: at least once in this many points.
+"""The maximum interval between full backup points, counted in points. The points in between are incremental.
 
 A restore therefore reads at most this many points. When a full point is due, the backup also starts to merge its small
 offset ranges.
@@ -79,28 +80,30 @@ class PointWriter:
         self.erasure = Erasure()
         self.backup_id = ZERO_UUID
         self.found_id: Uuid | None = None
-        """The backup id that the last `sync` found in the store, even if that backup belongs to another cluster."""
+        """The backup id that the last call of `sync` found in the object store, even if that backup belongs to another
+        cluster.
+        """
         self.oldest_ms = -1
         self.is_owner = False
-        """Whether the method `sync` has ever confirmed that this cluster owns the backup. The flag stays True if
-        another cluster takes the backup over later.
+        """Whether a call of `sync` has ever confirmed that this cluster owns the backup. The flag stays True even if
+        another cluster later becomes the owner.
         """
         self._in_sync_s = -math.inf
         """When `latest` was last known to be the store's latest point."""
         self._digest = MetadataDigest(self._executor)
         self._replaced: PointHeader | None = None
-        """The unchanged header of the last backup point from the backup's previous owner. None if this writer has not
-        taken over another cluster's backup.
+        """The header of the last backup point that the backup's previous owner wrote, exactly as it is in the store.
+        None if this writer has not taken over another cluster's backup.
 
         A restored cluster takes the backup over from the original cluster, and the original may later take it back.
-        During a takeover, the writer changes the header in `latest`, but only in memory. `sync` needs the unchanged
-        header to detect changes in the store. So `sync` uses this field until this cluster has written a backup point
-        of its own.
+        During a takeover, the writer changes the header in `latest`, but only in memory. `sync` needs the stored header
+        to detect changes in the store. So `sync` uses this field until this cluster has written a backup point of its
+        own.
         """
         self._is_prepared = False
         self.on_loss: Callable[[str], None] = lambda problem: None
         self._jumps: int | None = None
-        """The count of wall clock jumps at the time when this writer wrote the latest backup point.
+        """How many times the wall clock had jumped when this writer wrote the latest backup point.
 
         If the count is different at the next point, the clock has jumped in between. None if the latest point was
         loaded from the store.
@@ -124,17 +127,17 @@ class PointWriter:
     def is_in_sync(self) -> bool:
         """Whether `latest` was recently confirmed to be the store's latest point. Writing a point requires this.
 
-        A point is written only if its number is free in the store, but that check is not enough. Suppose that `latest`
-        is point 7, and another writer adds point 8. Much later, point 8 expires and is deleted. Its number is then free
-        again, so this writer could add a second point 8 without noticing the other writer.
+        A point is written only if the store has no point with the same number, but that check is not enough. Suppose
+        that `latest` is point 7, and another writer adds point 8. Much later, point 8 expires and is deleted. Number 8
+        is then unused again, so this writer could add a second point 8 without noticing the other writer.
         """
         return self._clock.monotonic() - self._in_sync_s < self._context.expiry_period_s
 
     @property
     def is_proof_deleted(self) -> bool:
-        """Whether this cluster's proof of owning the backup has been deleted from the metadata log.
+        """Whether the metadata log has deleted the record that proves this cluster's ownership of the backup.
 
-        The proof is a metadata record, whose offset is stored in the latest backup point (ownership.py).
+        That record's offset is stored in the latest backup point (ownership.py).
         """
         return self.latest is not None and self.latest.header.metadata_offset < self._context.metadata_start_offset()
 
@@ -172,8 +175,8 @@ class PointWriter:
         self._in_sync_s = begun_s  # Another point may have appeared during the reads.
 
     async def prepare_store(self) -> None:
-        """Gives the store a backup id, and checks that it supports conditional writes. Must be called before uploads.
-        This is not part of `sync`, because `sync` must also work when the store is full.
+        """Gives the store a backup id, and checks that the store supports conditional writes. Must be called before
+        uploads. This is not part of `sync`, because `sync` must also work when the store is full.
         """
         if self._is_prepared:
             return
@@ -229,7 +232,8 @@ class PointWriter:
     async def note_deletions(
         self, partitions: Mapping[PartitionKey, PartitionBackup], only: Collection[PartitionKey] | None = None
     ) -> None:
-        """Notes which backup objects still hold records that the logs have deleted. Those records are erased later.
+        """Notes which of the backup's objects still hold records that were deleted from the logs. Those records are
+        erased from the backup later.
 
         Must be called whenever the brokers have reported their log positions, even if no backup point is written.
         """

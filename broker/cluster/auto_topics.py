@@ -39,8 +39,8 @@ BROKER_DEFAULT: Final = -1
 FAILURES_MAX: Final = 10_000
 WARNING_INTERVAL_S: Final = 300.0
 WAIT_MAX_S: Final = 1.0
-"""The longest time that the response to a client waits for a topic to be auto-created. Later responses on the same
-connection wait too."""
+"""The longest time that a response is delayed while a topic is auto-created. The delay also holds up later responses on
+the same connection."""
 
 _IS_THERE: Final = frozenset({ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS})
 
@@ -63,8 +63,8 @@ def plan_internal_topic(name: str, config: NodeConfig, registered_brokers: int |
 
     By default, Kafka's internal topics need three brokers. Operators of smaller clusters lower
     `offsets.topic.replication.factor`, but often forget the other internal topics. On Kafka, transactions or share
-    groups then wait forever. Here an internal topic gets the replication factor of the offsets topic if two things are
-    true: its own replication is not configured, and there are too few brokers for its default.
+    groups then wait forever. On Barnabas, an internal topic gets the replication factor of the offsets topic if two
+    things are true: its own replication is not configured, and there are too few brokers for its default.
 
     `registered_brokers` is the number of brokers, or None while it is unknown. It includes fenced brokers, so that an
     outage never lowers a replication factor.
@@ -122,8 +122,8 @@ class AutoTopics:
         clock: Clock,
         cluster_file: ClusterFileState | None = None,
     ) -> None:
-        """`controller` is the channel over which CreateTopics requests are sent. `config` returns the node's current
-        configuration."""
+        """Sets up automatic topic creation. CreateTopics requests are sent over the channel `controller`. `config`
+        returns the node's current configuration."""
         self._config = config
         self._controller = controller
         self._clock = clock
@@ -131,8 +131,8 @@ class AutoTopics:
         self._log_throttle = LogThrottle(WARNING_INTERVAL_S)
         self._in_flight: set[str] = set()
         self._made: dict[str, float] = {}
-        """The time at which the controller confirmed each recently created topic, by name. Such a topic may not be in
-        this broker's metadata yet."""
+        """The time at which the controller confirmed each recent topic creation, by topic name. Such a topic may not be
+        in this broker's metadata yet."""
         self._failures: dict[str, tuple[float, str]] = {}
         """For each topic whose creation failed: the time from which it may be retried, and the reason for the
         failure."""
@@ -200,7 +200,7 @@ class AutoTopics:
         return None if self.serves(internal_topic) else self._internal_failures.get(internal_topic)
 
     async def until_served(self, names: Collection[str], *, is_known_elsewhere: bool = False) -> None:
-        """Waits up to `WAIT_MAX_S` until this broker can serve the named topics.
+        """Waits until this broker can serve the named topics, but no longer than `WAIT_MAX_S`.
 
         By default, it waits only for the topics whose creation this broker has requested. With `is_known_elsewhere`, it
         waits for all topics in `names`. Set that flag if the client has learned of the topics from a broker with newer
@@ -215,8 +215,8 @@ class AutoTopics:
             await self._notifier.wait(left_s)
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
-        """Notes which topics exist. This metadata publisher runs after the publishers that make new topics usable. So
-        the broker can already serve every topic that is noted here.
+        """Remembers which topics exist. This metadata publisher runs after the publishers that make new topics usable.
+        So the broker can already serve every topic that is remembered here.
         """
         self._topics = image.topics
         self._registered_brokers = len(image.cluster.brokers)
@@ -288,8 +288,8 @@ class AutoTopics:
             self._failures.update(dict.fromkeys(names, (self._clock.monotonic() + pause_s, reason)))
 
     def _report_failure(self, names: list[str], text: str) -> None:
-        """Records and logs a failure to create topics. The log is rate-limited, because waiting clients ask every
-        second.
+        """Remembers and logs a failure to create topics. The warnings are rate-limited, because waiting clients ask for
+        the topics every second.
         """
         self._internal_failures.update({name: text for name in names if name in REPLICATION_KEYS})
         if self._log_throttle.is_due(text, self._clock.monotonic()):
@@ -299,7 +299,8 @@ class AutoTopics:
 def topic_to_create(
     name: str, config: NodeConfig, registered_brokers: int | None = None
 ) -> CreateTopicsRequest.CreatableTopic:
-    """Returns the CreateTopics entry for auto-creating a topic. A value of -1 selects the controller's default."""
+    """Returns the CreateTopics entry for auto-creating a topic. A partition count or replication factor of -1 selects
+    the controller's default."""
     settings: dict[str, str] = {}
     if name in REPLICATION_KEYS:
         partitions, replication, settings = plan_internal_topic(name, config, registered_brokers)

@@ -46,7 +46,7 @@ class MetadataFreshnessCheck:
         self._asking: asyncio.Task[bool] | None = None
         self._next_request_s = clock.monotonic()
         self._next_producer_id = -1
-        """The first producer id that is not allocated, according to this node's metadata."""
+        """The first producer id that the controller has not allocated yet, according to this node's metadata."""
         self._notifier = ChangeNotifier()
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
@@ -66,7 +66,7 @@ class MetadataFreshnessCheck:
         """Whether this node can confirm that it has all metadata that was committed before this call.
 
         In contrast, `is_known` reuses a check that is already running, which may have begun a second ago. This method
-        waits for the running check to end, and then uses a newer one.
+        waits for the running check to end, and then uses a check that began after this call.
         """
         if self._asking is not None and not self._asking.done() and not await self.is_known():
             return False

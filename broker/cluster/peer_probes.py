@@ -35,20 +35,18 @@ from raft.voters import VoterSet
 INTERVAL_S: Final = 2.5
 TIMEOUT_S: Final = 2.5
 UNROUTED_INTERVAL_S: Final = 30.0
-"""The time between connection attempts (probes) to another broker's client listener, if no attempt has ever
-succeeded."""
+"""The time between probes (connection attempts) of a client listener that this broker has never reached."""
 RECENT_FAILURE_S: Final = 15.0
 """How long a listener counts as recently failed after a failed connection attempt (probe).
 
 Suppose that a port of broker 3 was blocked, and has just opened again. Broker 1 already reaches the port, but broker 2
 has not probed it again and still reports a failure. The controller could conclude that broker 2 is faulty. To prevent
-that, broker 1 reports that its own probe has recently failed too.
+that, broker 1 reports the listener as recently failed.
 
 This period is long enough for every broker to probe the listener again and report the result.
 """
 PEERS_MAX: Final = 4
-"""The maximum number of machines whose listeners a broker tests with connection attempts. The limit keeps the cost from
-growing with the cluster."""
+"""The maximum number of machines that one broker probes. This keeps the cost from growing with the cluster."""
 
 
 class Target(NamedTuple):
@@ -131,8 +129,8 @@ class PeerProbes:
         self._reached: set[Target] = set()
         """The listeners that a probe has reached at least once. A failed probe of such a listener counts as a fault.
 
-        A listener stays in this set when its broker restarts. So the probes notice if the port is blocked after the
-        restart.
+        A listener stays in this set when its broker restarts. So a port that is blocked after the restart still counts
+        as a fault.
         """
 
     def update(self, cluster: ClusterImage, targets: list[Target]) -> None:
@@ -174,7 +172,7 @@ class PeerProbes:
         """Yields the health of each probed listener.
 
         `responsive_s` is the time since this process last stalled. During a stall, probes can time out even if the
-        listener is healthy. So the reported duration of a failure is capped at `responsive_s`.
+        listener is healthy. So a listener is never reported as failing for longer than `responsive_s`.
         """
         now_s = self._clock.monotonic()
         # A failure takes longer than a success, so a part of a peer's first results would look too good.
@@ -193,8 +191,8 @@ class PeerProbes:
         """Returns the ids of the brokers that consumers may be unable to connect to.
 
         A broker is included if the latest probe of one of its listeners has failed. Only probes sent by this broker
-        count. Failures are ignored for controller listeners, and for listeners that seem to be closed to brokers on
-        purpose.
+        count. Failures are ignored for controller listeners, and for client listeners that seem to admit only
+        applications.
         """
         listeners = tuple(self.describe(0.0))
         lost_by_all = find_listeners_lost_by_all([HealthReport(listeners=listeners)])

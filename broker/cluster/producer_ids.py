@@ -42,8 +42,8 @@ class ProducerIds:
         self._prefetch_at = 0
         self._following: range | None = None
         self._last_known = -1
-        """The highest producer id that the controller has allocated to this process. Every later block of ids must
-        begin above this id."""
+        """The highest producer id that the controller has allocated to this broker since the broker started. Every
+        later block of ids must begin above this id."""
         self._request: asyncio.Task[None] | None = None
         self._retry = RetryBackoff(
             logger, "asking the controller for producer ids", first_s=RETRY_BACKOFF_S, longest_s=RETRY_BACKOFF_MAX_S
@@ -64,8 +64,8 @@ class ProducerIds:
         return producer_id
 
     async def wait(self) -> int:
-        """Returns the next unused producer id, and waits for a new block of ids if necessary. If the controller
-        allocates no block in time, it raises COORDINATOR_LOAD_IN_PROGRESS, which makes clients retry."""
+        """Returns the next unused producer id, waiting for a new block of ids if necessary. If the controller allocates
+        no block in time, this method raises COORDINATOR_LOAD_IN_PROGRESS, which makes clients retry."""
         while True:
             await self.wait_for_any()
             producer_id = self.take()

@@ -1,6 +1,6 @@
 """The broker lifecycle (registration, heartbeats, controlled shutdown), and the registration of controllers.
 
-    STARTING    registers, and waits until its own registration has come back through the log
+    STARTING    registers, and waits until it reads its own registration in the metadata log
     RECOVERY    caught up; still fenced until the node says that it is ready
     RUNNING     unfenced: leads, follows, serves
     PENDING_CONTROLLED_SHUTDOWN    asked to leave; the controller moves its leaderships, then lets it go
@@ -57,7 +57,7 @@ FAILED_SHUTDOWN_HEARTBEATS_MAX = 2
 
 
 class BrokerState(Enum):
-    """The states of a broker, with the numbers of Kafka's BrokerState metric."""
+    """The states of a broker, numbered as in Kafka's BrokerState metric."""
 
     NOT_RUNNING = 0
     STARTING = 1
@@ -73,7 +73,7 @@ class RegistrationError(Exception):
 
 class BrokerIdentity(NamedTuple):
     """The contents of a broker's registration. `directories` are the ids of its log directories. `previous_epoch` is
-    the broker epoch of its last clean shutdown, or -1 after an unclean one."""
+    the broker epoch of its previous run, or -1 if that run did not shut down cleanly."""
 
     broker_id: int
     cluster_id: str
@@ -161,8 +161,8 @@ class BrokerLifecycle:
         return self._epoch
 
     def forget_clean_shutdown(self) -> None:
-        """Makes the broker report an unclean shutdown when it registers. Called if a log has lost records while the
-        broker was stopped."""
+        """Makes the broker report an unclean shutdown when it registers. Call this if a log lost records during the
+        broker's downtime."""
         self._identity = self._identity._replace(previous_epoch=NO_EPOCH)
 
     def start(self, intact_logs: IntactLogs | None = None) -> None:
@@ -224,10 +224,10 @@ class BrokerLifecycle:
                 self._wake.set()
 
     async def controlled_shutdown(self, timeout_s: float, nobody_left: asyncio.Future[None] | None = None) -> None:
-        """Asks the controller to move this broker's leaderships away, and waits for its permission to stop.
+        """Asks the controller to move this broker's leaderships away, and waits until the broker is allowed to stop.
 
-        The wait also ends after `timeout_s`, or when the future `nobody_left` is done. That future signals that the
-        other controllers have stopped, so the leaderships can no longer be moved.
+        The wait also ends after `timeout_s`, or when the future `nobody_left` is done. That future signals that too few
+        controllers are left for a majority, so the leaderships can no longer be moved.
         """
         if self._state is BrokerState.RUNNING:
             self._state = BrokerState.PENDING_CONTROLLED_SHUTDOWN
@@ -341,7 +341,7 @@ class BrokerLifecycle:
         return await self._heartbeat()
 
     def _check_epoch_is_own(self) -> None:
-        """Raises STALE_BROKER_EPOCH if the metadata says that this broker's epoch belongs to another process.
+        """Raises ApiError (STALE_BROKER_EPOCH) if the metadata assigns this broker's epoch to another process.
 
         That can happen if two separate quorums have each given the same epoch to a different process. The controller
         cannot detect it, because a heartbeat has only the epoch, and not the process's incarnation id.
@@ -447,7 +447,7 @@ class ReplacementCheck:
     """A metadata publisher that stops a running broker once another machine has registered with the same broker id.
 
     That can happen during a long network partition. The metadata then assigns this broker id's partitions and roles to
-    the other machine. This publisher runs first, so that no other publisher acts on these assignments here.
+    the other machine. This publisher runs first, so that no other publisher in this process acts on these assignments.
     """
 
     def __init__(self, identity: BrokerIdentity) -> None:

@@ -1,5 +1,5 @@
-"""The active controller, which makes the cluster's decisions. Most are pure functions that turn a view of the cluster
-and a request into metadata records and a response. Read `controller.py` first, then `view.py`.
+"""The active controller, which makes the cluster's decisions. Most decisions are made by pure functions, which turn a
+view of the cluster and a request into metadata records and a response. Read `controller.py` first, then `view.py`.
 
 The controller detects the failure of a broker in one of two ways:
 

@@ -1,7 +1,7 @@
-"""Turns CreateAcls and DeleteAcls requests into records.
+"""Turns CreateAcls and DeleteAcls requests into metadata records.
 
-Creating an existing ACL succeeds without a record. An ACL that matches several filters is removed once and listed in
-the result of each. Counterpart: AclControlManager, and the checks of AclApis.
+Creating an existing ACL succeeds without writing a record. If an ACL matches several DeleteAcls filters, it is removed
+once, and listed in the result of each filter. Counterpart: AclControlManager, and the checks of AclApis.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Describes the changes of a controller request for the audit log (`broker/security/audit.py`).
+"""Describes, for the audit log (`broker/security/audit.py`), the changes that a controller request has made.
 
 Each function takes a request and its response, and yields only the changes that succeeded. Only fields that the
 function lists explicitly are logged, so passwords, salts and the HMACs of tokens cannot reach the log.
@@ -38,7 +38,7 @@ _DEFAULT: Final = "<default>"
 
 
 def audit(request: Message, origin: Origin, decided: asyncio.Future[Message]) -> asyncio.Future[Message]:
-    """Logs the request's changes once they are committed, even if the caller stops waiting for the returned future."""
+    """Logs the request's changes once they are committed. They are logged even if the returned future is cancelled."""
     if request.SPEC.key not in _DESCRIPTIONS or getattr(request, "validate_only", False):
         return decided
     if decided.done():
@@ -208,8 +208,8 @@ def _created_token(_: Any, response: Any) -> Iterator[Change]:
 
 
 def _token_expiry(action: str, _: Any, response: Any) -> Iterator[Change]:
-    """Describes the renewal or expiry of a delegation token. The token itself is not named: the request identifies it
-    only by its HMAC, which is its password.
+    """Describes the renewal or expiry of a delegation token. The token itself is not named: the request contains only
+    the token's HMAC, which serves as the token's password.
     """
     yield change(action, expiry_ms=response.expiry_timestamp_ms)
 

@@ -97,8 +97,8 @@ def _create_topics(request: CreateTopicsRequest, requester: Requester, _: Metada
 
 
 def _delete_topics(request: DeleteTopicsRequest, requester: Requester, image: MetadataImage) -> Permitted | None:
-    """Authorizes each topic of a DeleteTopics request. A client without the Describe permission learns neither a
-    topic's name nor whether it exists.
+    """Authorizes each topic of a DeleteTopics request. If the client may not describe a topic, the response reveals
+    neither the topic's name nor whether the topic exists.
     """
     if requester.authorize(Operation.DELETE, ResourceType.CLUSTER, CLUSTER_NAME, log=False):
         return None
@@ -198,7 +198,7 @@ def _refuse_config_change(change: ConfigChange, requester: Requester, image: Met
 
 
 def _find_new_dead_letter_topics(change: ConfigChange, image: MetadataImage) -> Iterator[str]:
-    """If this config change gives a group a different dead letter topic, yields that topic's name.
+    """Yields the name of a group's new dead letter topic, if this config change sets one.
 
     The caller authorizes access to that topic. An unchanged topic is skipped, because tools resend unchanged settings.
     """

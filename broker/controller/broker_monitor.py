@@ -6,10 +6,10 @@ a test. A newly active controller tests every unfenced broker. If the connection
 arrived meanwhile, the broker is fenced at once. The test is repeated a few times, because the kernel closes a dead
 process's sockets one by one.
 
-A connection can also be refused although the broker is alive. The cause may be a firewall, an advertised `localhost`
-that belongs to another machine, or a new broker that does not listen yet. So a refusal counts only if this node has
-reached the same listener before. To prepare for that, every controller, active or not, connects to each broker once
-when the broker is unfenced.
+A connection can also be refused although the broker is alive. The cause may be a firewall, a broker on another machine
+that advertises `localhost`, or a new broker that does not listen yet. So a refusal counts only if this node has reached
+the same listener before. To prepare for that, every controller, active or not, connects to each broker as soon as that
+broker is unfenced.
 
 Two kinds of broker are still fenced only when their session expires:
 
@@ -38,9 +38,9 @@ from broker.metadata.registrations import Endpoint
 logger = logging.getLogger(__name__)
 
 TRIES_S: Final = (0.0, 0.02, 0.1, 0.3, 1.0, 3.0)
-"""The delays before each connection attempt that tests whether a broker's process has died."""
+"""The delay before each attempt to connect to a broker. The attempts test whether the broker's process has died."""
 FIRST_TRIES_S: Final = (0.0, 0.1, 0.5, 2.0, 10.0, 30.0)
-"""The delays before each connection attempt that tests whether this node can reach a newly unfenced broker."""
+"""The delay before each attempt to connect to a newly unfenced broker. The attempts test whether it is reachable."""
 CONNECT_TIMEOUT_S: Final = 1.0
 
 Accepts = Callable[[str, int, float], Awaitable[bool | None]]
@@ -80,8 +80,8 @@ class MonitoringController(Protocol):
 
 
 class BrokerMonitor:
-    """Fences a broker as soon as the broker's listener refuses connections. The monitor is also a metadata publisher,
-    which is how it learns which brokers are unfenced.
+    """Fences a broker as soon as the broker's listener refuses connections. The monitor also receives all metadata
+    changes, and so knows which brokers are unfenced.
     """
 
     def __init__(self, node_id: int, controller: MonitoringController, listener_name: str, accepts: Accepts) -> None:

@@ -2,7 +2,7 @@
 
 A change of a broker's state, such as fencing, is recorded in the metadata log. Two things are kept only in memory:
 
-- The sessions. A new active controller starts them afresh.
+- The sessions. A new active controller starts a new session for each unfenced broker.
 - The brokers' reports of full disks. A new controller gets them quickly, because every heartbeat repeats them, and
   brokers send a heartbeat as soon as the controller changes.
 
@@ -83,8 +83,9 @@ class BrokerSessions:
         self._end_previous_session(image)
 
     def end(self) -> None:
-        """Drops all broker sessions, and all that the brokers have reported in heartbeats. Called when the controller
-        stops being active."""
+        """Drops all broker sessions, and forgets everything that the brokers have reported in heartbeats. Called when
+        the controller stops being active.
+        """
         self._registration_offsets.clear()
         self.full_directories.clear()
         self.impaired.clear()
@@ -138,7 +139,7 @@ class BrokerSessions:
         """Whether a new process may replace the registered broker before that broker's session expires.
 
         This is allowed if the old process is known to be dead. Two things together prove that: the old process's
-        heartbeat connection is broken, and the new process has locked one of the same log directories.
+        heartbeat connection is broken, and the new process has locked one of the old process's log directories.
         """
         is_same_place = not set(existing.directories).isdisjoint(request.log_dirs)
         return is_same_place and self._heartbeats.is_lost(existing.id, existing.epoch)

@@ -1,8 +1,8 @@
 """The controller's side of the broker lifecycle: registration, heartbeats, fencing, controlled shutdown, and removal.
 
 1. A broker registers, and is fenced at first.
-2. Its heartbeats show that it has replayed its own registration. The controller unfences it, and elects it for the
-   leaderless partitions that it may lead.
+2. The broker replays its own registration from the metadata log, and reports that in a heartbeat. The controller
+   unfences the broker, and elects it for the leaderless partitions that it may lead.
 3. The broker is fenced again when its session ends. In a controlled shutdown, it is fenced after its leaderships have
    moved.
 
@@ -65,11 +65,11 @@ FIRST_VERSION_WITH_PREVIOUS_EPOCH: Final = 3
 
 
 class RegistrationContext(NamedTuple):
-    """The controller state that handling a BrokerRegistration request needs.
+    """The controller state that is needed to handle a BrokerRegistration request.
 
     `next_offset` is the offset of the next metadata record, and becomes the epoch of a new incarnation.
-    `has_valid_session` is whether a broker with this id has sent a heartbeat within its session timeout.
-    `voter_directory` is the directory id of the voter with this id, if there is one.
+    `has_valid_session` is whether a broker with the request's id has sent a heartbeat within its session timeout.
+    `voter_directory` is the directory id of the voter with that id, if there is one.
     """
 
     request_version: int
@@ -209,10 +209,10 @@ def _check_features(image: MetadataImage, request: BrokerRegistrationRequest, kr
 def _previous_incarnation_records(
     view: ControllerView, new: RegisterBrokerRecord, previous: BrokerRegistration | None, restart: Restart
 ) -> Steps[list[VersionedRecord]]:
-    """Returns records that remove a restarted broker's previous incarnation from the ISRs.
+    """Returns metadata records that remove a restarted broker's previous incarnation from the ISRs.
 
-    If the broker may have lost records, it is also removed from the eligible leader replicas (ELR) of the affected
-    partitions. That is the case after an unclean shutdown, or if a log directory is missing. `view` already has the new
+    If the broker may have lost data, it is also removed from the eligible leader replicas (ELR) of the affected
+    partitions. Data may be lost after an unclean shutdown, or if a log directory is missing. `view` already has the new
     registration.
     """
     broker_id = new.broker_id
@@ -244,7 +244,7 @@ def _is_of_restore(registration: BrokerRegistration) -> bool:
 
     Normally, unchanged directory ids prove that a restarted broker still has its data. After a restore they prove
     nothing, because the operator may have formatted a voter's empty disk with the old directory id. In that situation,
-    the controller trusts the broker's logs only if the broker has a clean shutdown file.
+    the controller trusts the broker's logs only if the broker has the file that marks a clean shutdown.
     """
     return not registration.listeners
 
@@ -321,8 +321,8 @@ def heartbeat_response(
 
 
 def leaving_records(view: ControllerView, broker: BrokerRegistration, most: int) -> Steps[list[VersionedRecord]]:
-    """Returns records that remove the broker from the ISRs of up to `most` partitions. Skips partitions where the
-    broker is the only in-sync replica."""
+    """Returns metadata records that remove the broker from the ISRs of up to `most` partitions. Skips partitions where
+    the broker is the only in-sync replica."""
 
     def is_shared(partition: PartitionRegistration) -> bool:
         return len(partition.isr) > 1 and broker.id in partition.isr

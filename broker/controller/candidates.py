@@ -34,8 +34,8 @@ class Restart(NamedTuple):
     """Whether the broker supported log recovery before this restart (`has_log_recovery` in its previous registration).
 
     A broker with log recovery reports the state of its logs to the controller after a crash. Apache Kafka and older
-    Barnabas releases send no such report, so nothing proves that their logs are intact. The controller then elects
-    leaders by Kafka's rules, instead of comparing the replicas' logs.
+    Barnabas releases send no such report, so nothing proves that such a broker's logs are intact. Without a report, the
+    controller elects leaders by Kafka's rules, instead of comparing the replicas' logs.
     """
 
     def has_kept(self, topic_id: Uuid, partition: int) -> bool:

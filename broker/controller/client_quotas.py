@@ -1,4 +1,4 @@
-"""Turns AlterClientQuotas requests into records.
+"""Turns AlterClientQuotas requests into metadata records.
 
 Each quota entity (such as a user or a client id) succeeds or fails on its own, and is changed atomically. An unchanged
 value needs no record. Counterpart: ClientQuotaControlManager (KIP-546, KIP-612).

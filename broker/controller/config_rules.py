@@ -1,7 +1,7 @@
 """The controller's rules for configuration keys, derived from the tables in config/.
 
-As in Apache Kafka, the controller decides for the whole cluster but takes static values from its own node's file.
-Errors of `config/` are mapped to protocol error codes here. Counterpart: `KafkaConfigSchema`,
+As in Apache Kafka, the controller decides for the whole cluster but takes static values from its own node's properties
+file. This module maps the exceptions from `config/` to protocol error codes. Counterpart: `KafkaConfigSchema`,
 `ControllerConfigurationValidator`.
 """
 
@@ -60,8 +60,8 @@ class NodeConfigRules:
         """Whether this release knows a configuration key that is stored in the metadata log. The result is always True
         if the resource is a broker.
 
-        Another release may have left unknown keys on a topic or group. Validation skips these keys. Otherwise it would
-        reject every later change to the settings of that topic or group. Counterpart: KafkaConfigSchema.
+        Another release may have left unknown keys on a topic or group. Validation skips these keys. Otherwise every
+        later change to the settings of that topic or group would be rejected. Counterpart: KafkaConfigSchema.
         """
         if resource_type == ResourceType.BROKER:
             return True
@@ -116,8 +116,8 @@ class NodeConfigRules:
         """Returns every topic setting with its effective value and its source.
 
         The source says where the value was set, for example on the topic or as a cluster default. The value may have
-        been set under a synonym, such as log.retention.ms for retention.ms. The source can differ from the source that
-        DescribeConfigs reports.
+        been set under a synonym, such as log.retention.ms for retention.ms. DescribeConfigs may report a different
+        source for the same setting.
         """
         config_layers = self._layers_with(cluster, broker)
         key = tuple(sorted(topic.items()))
@@ -153,8 +153,8 @@ class NodeConfigRules:
     def _layers_with(self, cluster: Mapping[str, str], broker: Mapping[str, str]) -> ConfigLayers:
         """Returns this node's configuration with the dynamic `cluster` and `broker` settings applied on top.
 
-        Only the settings that affect topics are applied. `broker` may belong to another broker, whose remaining
-        settings could conflict with this node's properties file.
+        Only the settings that affect topics are applied. `broker` may hold another broker's settings, and the rest of
+        those settings could conflict with this node's properties file.
         """
         # This is called for each partition and rarely changes, so the last result is cached.
         if self._asked != (cluster, broker):
@@ -189,10 +189,11 @@ def _of_topics(settings: Mapping[str, str]) -> dict[str, str]:
 
 
 def _check_broker(config: Mapping[str, str], old_config: Mapping[str, str], *, is_cluster_default: bool) -> None:
-    """Validates the changed keys of a broker's configuration, one key at a time. Whether the keys fit together is not
-    checked here, because only that broker can tell.
+    """Validates the changed keys of a broker's configuration, one key at a time. Conflicts between keys are not checked
+    here, because only that broker can detect them.
 
-    Unchanged keys are skipped. Otherwise a key that another release has stored could make every later change fail.
+    Unchanged keys are skipped. Otherwise a key that was stored by another Barnabas release could make every later
+    change fail.
     """
     for name, text in config.items():
         if text != old_config.get(name):

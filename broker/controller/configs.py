@@ -1,6 +1,6 @@
-"""Dynamic configuration: turns IncrementalAlterConfigs and AlterConfigs requests into records.
+"""Dynamic configuration: turns IncrementalAlterConfigs and AlterConfigs requests into metadata records.
 
-Each resource succeeds or fails on its own, and is changed atomically. AlterConfigs, the legacy call, replaces all of a
+Each resource succeeds or fails on its own, and is changed atomically. The older API, AlterConfigs, replaces all of a
 resource's configuration: keys that the request does not name are removed. For a broker setting, a record is written
 even if the value stays the same. That makes the broker reload a file named by the setting, such as a key store.
 
@@ -119,7 +119,7 @@ def altered_records(view: ControllerView, resource: ConfigResource, operations: 
 
 
 def _find_list(view: ControllerView, resource: ConfigResource, key: str, operation: int) -> str | None:
-    """Returns the current value of a list setting, which an APPEND or SUBTRACT operation is about to change. If the
+    """Returns the current value of a list-valued setting before an APPEND or SUBTRACT operation changes it. If the
     resource does not set the key itself, this is the inherited value."""
     if operation not in LIST_OPERATIONS or not view.rules.is_list(resource.type, key):
         return None
@@ -130,7 +130,9 @@ def _find_list(view: ControllerView, resource: ConfigResource, key: str, operati
 
 
 def set_records(view: ControllerView, resource: ConfigResource, operations: Operations) -> list[VersionedRecord]:
-    """Validates the initial configuration of a new resource, and returns its records."""
+    """Validates the initial configuration of a new resource, and returns the metadata records that set this
+    configuration.
+    """
     new_values = {
         key: operate(view.rules, resource.type, key, operation, value, None)
         for key, (operation, value) in operations.items()

@@ -123,8 +123,8 @@ class ControllerRequestContext(NamedTuple):
     requester: str
     charge: Charge
     is_application: bool
-    """Whether this is a CreateTopics request from an application, meaning a client without the Alter permission on the
-    cluster. `barnabas.topic.min.replicas` applies only to such requests."""
+    """Whether this is a CreateTopics request from an application. `barnabas.topic.min.replicas` applies only to such
+    requests. A client counts as an application unless it has the Alter permission on the cluster."""
 
 
 class _DeferredResponse(NamedTuple):
@@ -151,9 +151,9 @@ class Controller:
     ) -> None:
         """Creates a standby controller.
 
-        `local_incarnation` is the incarnation id of the broker in this process. That broker is alive as long as this
-        controller is. Any earlier incarnation with the same node id must be dead, because this process has locked the
-        log directories. So the local broker may register without waiting for its old session to expire.
+        `local_incarnation` is the incarnation id of the broker in this process. That broker cannot have died while this
+        controller is running. Any earlier incarnation with the same node id must be dead, because this process has
+        locked the log directories. So the local broker may register without waiting for its old session to expire.
         """
         self._settings = settings
         self._rules = rules
@@ -347,13 +347,13 @@ class Controller:
     def _last_deferred_offset(self) -> int:
         """Returns the log offset that must be committed before the newest pending response can be sent.
 
-        Returns -1 if no response is pending. The response to a read-only request must wait for this offset too, because
-        that response may show changes that are not committed yet.
+        Returns -1 if no response is pending. A read-only request may see uncommitted changes, so its response also
+        waits until this offset is committed.
         """
         return self._deferred[-1].offset if self._deferred else -1
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
-        """Sends the pending responses that were waiting for the metadata to reach this image's offset.
+        """Sends the pending responses whose metadata records are now included in `image`.
 
         The controller is the last metadata publisher, so all other components of the node have already seen the image.
         """
@@ -519,9 +519,9 @@ def activation_records(
 ) -> Sequence[VersionedRecord]:
     """Returns the first records of a new active controller, which must be appended as one batch.
 
-    An empty log (one without a metadata.version) gets the bootstrap records. If their metadata.version supports it,
-    they are wrapped in a metadata transaction, so that no node ever publishes only half of them. If the previous
-    controller left a transaction open, that transaction is aborted.
+    An empty log (one without a metadata.version) gets the bootstrap records. These records are wrapped in a metadata
+    transaction, so that no node ever publishes only half of them. The wrapping is omitted if their metadata.version
+    does not support transactions. If the previous controller left a transaction open, that transaction is aborted.
 
     Counterpart: ActivationRecordsGenerator (KIP-778, KIP-868).
     """

@@ -1,5 +1,6 @@
-"""Dispatches requests about SCRAM users and delegation tokens. The modules that handle them are imported on first
-use."""
+"""Dispatches requests about SCRAM users and delegation tokens. The controller imports this module only at the first
+such request.
+"""
 
 from __future__ import annotations
 

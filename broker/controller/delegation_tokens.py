@@ -1,6 +1,6 @@
 """Creates, renews and expires delegation tokens.
 
-The API handler, not this module, checks whether the connection may request tokens, and on whose behalf. Counterpart:
+The API handler, not this module, checks whether a client may request tokens, and for which users. Counterpart:
 DelegationTokenControlManager (KIP-48, KIP-900).
 """
 
@@ -106,8 +106,9 @@ def expire_delegation_token(
 
 
 def remove_expired_tokens(view: ControllerView, now_ms: int) -> ControllerResult[bool]:
-    """Returns records that remove expired delegation tokens. The result's `response` is True if more expired tokens
-    remain to be removed."""
+    """Returns the metadata records that remove expired delegation tokens. The result's `response` is True if more
+    expired tokens remain to be removed.
+    """
     tokens = view.image.delegation_tokens.tokens
     expired = [token_id for token_id, token in tokens.items() if has_expired(token, now_ms)]
     records: list[VersionedRecord] = []
@@ -118,7 +119,7 @@ def remove_expired_tokens(view: ControllerView, now_ms: int) -> ControllerResult
 
 
 def revoke_tokens(view: ControllerView, principals: Set[str]) -> list[VersionedRecord]:
-    """Returns records that remove the delegation tokens which these users own or have requested.
+    """Returns the metadata records that remove every delegation token owned or requested by one of `principals`.
 
     The caller passes the users whose passwords are being deleted or replaced. If one of them is a super user, all
     tokens in the cluster are removed. A super user may have read the HMAC of any token, and the HMAC is the token's

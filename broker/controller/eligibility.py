@@ -8,7 +8,8 @@ This reasoning holds only if the controller and the leader use the same minimum.
 part of the cluster's metadata. A broker ignores the value in its own properties file, and warns if that value differs.
 
 When the minimum changes, Apache Kafka empties all ELRs. A partition whose replicas are all down then has no replica
-left to elect. Barnabas keeps a partition's ELR as long as its replicas are known to have all acknowledged records.
+left to elect. Barnabas keeps a partition's ELR as long as the replicas in the ELR are known to have all acknowledged
+records.
 
 New clusters have the ELR feature, and `barnabas cluster upgrade` enables it in older ones.
 """
@@ -40,9 +41,9 @@ def add_min_isr_changes(view: ControllerView, result: ControllerResult[Response]
 
     The returned records have three parts, in this order:
 
-    1. Records that clear a partition's eligible leader replicas (ELR). A partition gets one if its minimum changes, and
-       its ISR is at least as large as the old or the new minimum. Its leader may then acknowledge writes that the
-       replicas in the ELR lack.
+    1. Records that clear a partition's eligible leader replicas (ELR). A partition gets one if its min.insync.replicas
+       changes, and its ISR is at least as large as the old or the new minimum. Its leader may then acknowledge writes
+       that the replicas in the ELR lack.
     2. The original records of `result`.
     3. Records that bump a partition's epoch. A partition gets one if it has a leader, and will need more in-sync
        replicas than before. The leader then cannot change the ISR until it has read the new minimum.

@@ -3,8 +3,8 @@
 A level must be supported by this controller, by every registered broker and by every other controller.
 
 kraft.version is special, because Raft stores it and no metadata record does. This module only tells its caller the new
-level of kraft.version. But the controller needs a record to wait for: it sends the response once that record is
-committed. So this module also returns a NoOpRecord.
+level of kraft.version. But the controller sends a response when the request's records are committed, so the request
+needs a record. This module therefore also returns a NoOpRecord.
 
 Counterpart: FeatureControlManager (KIP-584, KIP-778, KIP-1022).
 """
@@ -166,7 +166,7 @@ def _metadata_version_record(view: ControllerView, level: int, upgrade_type: int
 
 
 def _elr_safety_records(view: ControllerView) -> list[VersionedRecord]:
-    """Returns records that set min.insync.replicas as a cluster-wide default, and remove that key from the settings of
+    """Returns the records that make min.insync.replicas a cluster-wide default. They also remove that setting from
     individual brokers. Eligible leader replicas (ELR) are safe only if all brokers use the same value."""
     records: list[VersionedRecord] = []
     configs = view.image.configs

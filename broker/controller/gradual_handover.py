@@ -1,7 +1,7 @@
 """Moves a stopping broker's leaderships away a few at a time, before its controlled shutdown begins.
 
-Apache Kafka moves all leaderships at once. With hundreds of partitions, all their clients then authenticate with the
-new leaders at the same moment, which delays writes.
+Apache Kafka moves all leaderships at once. With hundreds of partitions, the clients of all those partitions then
+authenticate with the new leaders at the same moment, which delays writes.
 
 Here the controller moves the leaderships in steps. Each step is a few ordinary elections among in-sync replicas.
 Meanwhile, the stopping broker stays active, and remains in every ISR. The controlled shutdown follows, and moves any
@@ -24,8 +24,9 @@ from broker.metadata.image_records import VersionedRecord
 from broker.metadata.partitions import PartitionRegistration
 
 HANDOVER_MAX_S: Final = 3.0
-"""The maximum time that a stopping broker spends on moving its leaderships away gradually. A service manager limits how
-long a shutdown may take. So a broker with many leaderships moves them faster, to finish within this time."""
+"""The maximum time for gradually moving the leaderships off a stopping broker. The time is limited because a service
+manager does not wait indefinitely for a shutdown. If a broker has many leaderships, they are moved faster to meet this
+limit."""
 
 
 class _Schedule(NamedTuple):
@@ -41,7 +42,7 @@ class GradualHandovers:
     def next_step(
         self, view: ControllerView, broker: BrokerIncarnation, now_s: float
     ) -> Steps[list[VersionedRecord] | None]:
-        """Returns the records for the next few leader elections that move leaderships off a stopping broker.
+        """Returns the metadata records for the next few leader elections that move leaderships off a stopping broker.
 
         The list is empty if no elections are due yet. The result is None once this gradual phase is over, which means
         that the controlled shutdown should begin.

@@ -1,8 +1,8 @@
-"""Tracks the last heartbeat of each broker. The active controller keeps this only in memory, and forgets it on becoming
-inactive.
+"""Tracks the last heartbeat of each broker. The active controller keeps the heartbeats only in memory, and forgets them
+on becoming inactive.
 
-Entries are per broker incarnation, that is (id, epoch). A new controller knows only the brokers in the image, and
-starts a full session timeout for each unfenced broker on becoming active.
+Entries are per broker incarnation, that is (id, epoch). A newly active controller knows only the brokers in the
+metadata image, and starts a full session timeout for each unfenced broker.
 
 Counterpart: BrokerHeartbeatManager, BrokerHeartbeatTracker.
 """
@@ -74,7 +74,7 @@ class BrokerHeartbeats:
         return None if entry is None else entry.contact_time_s
 
     def lose(self, incarnation: BrokerIncarnation) -> None:
-        """Marks the broker's connection as broken, until its next heartbeat arrives."""
+        """Marks the broker's connection as broken. The broker's next heartbeat clears the mark."""
         entry = self._brokers.get(incarnation)
         if entry is not None:
             entry.is_lost = True
@@ -98,7 +98,7 @@ class BrokerHeartbeats:
     def restart_sessions(self, now_s: float) -> None:
         """Restarts the timeout of every session.
 
-        Called after this process has stalled, because it could not receive heartbeats during the stall.
+        Called after this process has stalled, because no heartbeats could be received during the stall.
         """
         for entry in self._brokers.values():
             if entry.contact_time_s is not None:
@@ -129,8 +129,8 @@ class BrokerHeartbeats:
     def begin_controlled_shutdown(self, broker_id: int, epoch: int, offset: int) -> None:
         """Records that the broker's controlled shutdown has begun.
 
-        `offset` is the offset of the last metadata record that moves the broker's leaderships. If this method is called
-        again, the offset from the first call is kept.
+        `offset` is the offset of the last metadata record that moves partition leadership away from the broker. If this
+        method is called again, the offset from the first call is kept.
         """
         entry = self._entry(broker_id, epoch)
         if entry.controlled_shutdown_offset < 0:
@@ -146,8 +146,8 @@ class BrokerHeartbeats:
     def may_shut_down(self, broker: BrokerRegistration, cluster: ClusterImage) -> bool:
         """Whether a broker in controlled shutdown may now stop.
 
-        This is allowed once every active broker has replayed the records that moved the stopping broker's leaderships.
-        From then on, no broker sends requests to the stopping one.
+        This is allowed once every active broker has replayed the metadata records that moved partition leadership away
+        from the stopping broker. From then on, no broker sends requests to the stopping one.
         """
         shutdown_offset = self._entry(broker.id, broker.epoch).controlled_shutdown_offset
         return all(

@@ -1,4 +1,5 @@
-"""Collects the brokers' health reports on the active controller, and acts when `impairment.py` finds a broker impaired.
+"""Lets the active controller collect the brokers' health reports, and act when `impairment.py` finds an impaired
+broker.
 
 A broker is impaired if it sends heartbeats, but its disk hangs or a firewall blocks it. The controller moves such a
 broker's leaderships to other replicas, and marks the broker as *demoted*. Elections choose a demoted broker only if no
@@ -95,7 +96,7 @@ class ImpairedBrokers:
         self._impairments = {}
 
     def choose_impairment(self, receiver: int) -> Impairment | None:
-        """Returns the impaired broker to report in the heartbeat response to the broker `receiver`.
+        """Chooses which impaired broker the controller reports when it answers a heartbeat from the broker `receiver`.
 
         If `receiver` itself is impaired, the result describes `receiver`. Otherwise it describes any one impaired
         broker. The result is None if all brokers are healthy.
@@ -161,8 +162,8 @@ class ImpairedBrokers:
     def _hand_over(self, impairment: Impairment, reports: Reports, *, is_local: bool) -> Steps[None]:
         """Moves partition leaderships away from an impaired broker (one with a hung disk or a blocked port).
 
-        `is_local` says that the broker shares a machine with this controller. The controller may then resign instead,
-        so that another controller becomes active.
+        `is_local` says that the broker shares a machine with this controller. The controller may then resign instead of
+        moving leaderships, so that another controller becomes active.
         """
         if impairment != self._impairments.get(impairment.node):
             return

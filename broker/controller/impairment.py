@@ -132,7 +132,7 @@ class Evidence:
         return None
 
     def _judge_outgoing(self, node: int, ignored: Collection[Machine] = ()) -> Impairment | None:
-        """Returns an impairment if the broker `node` cannot connect to any other broker, and otherwise None.
+        """Returns an impairment if the broker `node` can connect to none of the other brokers, and otherwise None.
 
         A failed connection could also be the fault of the listener at the other end. So `node` counts as impaired only
         if other machines can reach all the listeners that `node` cannot reach.
@@ -163,7 +163,7 @@ class Evidence:
 def summarize(report: HealthReport, after_ms: int) -> object:
     """Returns a summary of a health report, for detecting changes.
 
-    The summary changes when a fault begins, when it ends, and when it has lasted for `after_ms`.
+    The summary changes when a fault (such as a failing probe) begins, ends, or has lasted for `after_ms`.
     """
     failures = [
         (each.node, each.name, each.failing_ms is None, each.is_unreachable(after_ms))

@@ -1,11 +1,11 @@
-"""Leader elections and ISR changes, on request or after a broker's state changes. For example, a broker joins, leaves
-or shuts down, or one of its log directories fails or fills up.
+"""Elects leaders and changes ISRs, either on request or because a broker's state has changed. For example, a broker
+joins, leaves or shuts down, or one of its log directories fails or fills up.
 
 Operations that may touch all partitions run in steps (event_queue.py).
 
-When a disk is full, its leaderships move to in-sync replicas with free space. No election chooses a replica on a full
-disk while another replica can lead. If all replicas are on full disks, nothing moves. The broker with the full disk
-stays registered and keeps its replicas. Once the disk has space again, the next preferred election gives the
+When a leader's disk is full, the leadership moves to an in-sync replica with free space. No election chooses a replica
+on a full disk while another replica can lead. If all replicas are on full disks, nothing moves. The broker with the
+full disk stays registered and keeps its replicas. Once the disk has space again, the next preferred election gives the
 leaderships back.
 
 A follower with a full disk normally leaves the ISR as soon as it cannot store a record. The exception is an ISR that
@@ -132,8 +132,8 @@ def leader_and_isr_records(
 
 
 def records_without(view: ControllerView, broker_id: int) -> Steps[list[VersionedRecord]]:
-    """Returns records that remove the broker from every ISR, and elect new leaders for the partitions that the broker
-    leads."""
+    """Returns records that remove the broker from every ISR. The records also give new leaders to the partitions that
+    the broker leads."""
     partitions = yield from concerned_partitions(view.image, has_in_sync(broker_id))
     return (yield from leader_and_isr_records(view, partitions, broker_to_remove=broker_id))
 
@@ -153,10 +153,11 @@ def reported_log_records(view: ControllerView, reports: LogReports) -> Steps[lis
 
 
 def full_disk_records(view: ControllerView, broker_id: int) -> Steps[list[VersionedRecord]]:
-    """Returns records that move the leaderships on the broker's full disks to in-sync replicas with free space.
+    """Returns records that replace this broker as leader of the partitions on its full disks. Each new leader is an
+    in-sync replica with free space.
 
-    The broker also leaves the ISR of each moved partition, provided that enough replicas remain. If the broker stayed
-    in the ISR, the new leader would have to wait for the broker's fetches. These fetches can be late, or never come: if
+    The broker also leaves the ISR of each such partition, provided that enough replicas remain. If the broker stayed in
+    the ISR, the new leader would have to wait for the broker's fetches. These fetches can be late, or never come: if
     the broker's metadata log is on the full disk too, the broker cannot learn who the new leader is.
     """
 
@@ -188,7 +189,7 @@ def impaired_broker_records(
     calls. If the broker rejoins one of these ISRs as a follower, it can evidently replicate that partition. So a later
     call leaves the broker in that ISR.
 
-    `others` are the other impaired brokers on the same machine, which must not become leaders.
+    `others` are the other impaired brokers on the same machine. None of them may become a leader.
     """
     broker_id = impairment.node
     impaired = {broker_id, *(each.node for each in others)}
@@ -272,8 +273,7 @@ def _elect_leader(
 
 def balance_leaders(view: ControllerView) -> Steps[ControllerResult[bool]]:
     """Returns records that make each partition's preferred replica its leader again. The result's `response` is True if
-    more partitions may still need such an election.
-    """
+    more partitions may still need a preferred leader election."""
     records: list[VersionedRecord] = []
     for topic, partition_id, partition in view.image.topics.partitions():
         yield
@@ -291,8 +291,7 @@ def balance_leaders(view: ControllerView) -> Steps[ControllerResult[bool]]:
 
 def elect_unclean_leaders(view: ControllerView) -> Steps[ControllerResult[bool]]:
     """Elects leaders for leaderless partitions of topics that allow unclean elections. The result's `response` is True
-    if more partitions may still need such an election.
-    """
+    if more partitions may still need an unclean election."""
     records: list[VersionedRecord] = []
     for topic, partition_id, _ in (yield from concerned_partitions(view.image, has_no_leader)):
         yield

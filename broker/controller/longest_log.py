@@ -5,9 +5,9 @@ A power failure can stop all replicas at once, and each may lose a different num
 that replicas fail independently. It elects the last known leader, which may now have the shortest log. Here each
 returning broker reports where its log ends, and the broker with the longest log is elected.
 
-The question is how long to wait for brokers that have not returned. That depends on which *members* have reported. The
-members are the last in-sync replicas (ISR) and eligible leader replicas (ELR). When a member stopped, its log contained
-every acknowledged record.
+The controller must decide how long to wait for brokers that have not returned. The wait depends on which *members* have
+reported. The members are the last in-sync replicas (ISR) and eligible leader replicas (ELR). When a member stopped, its
+log contained every acknowledged record.
 
 | who has reported                                 | election             | the new leader's log               |
 |--------------------------------------------------|----------------------|------------------------------------|
@@ -16,8 +16,8 @@ every acknowledged record.
 | the last leader, or anyone if unclean is allowed | after the long wait  | may lack records that others have  |
 | none of the above                                | only on request      | may lack records that others have  |
 
-The short wait is `SHORT_WAIT_S`. The long wait is configured, and applies only if some member has reported. Both end
-early once every replica has reported.
+The short wait is `SHORT_WAIT_S`. The long wait is configurable, and applies only if some member has reported. Both
+waits end early once every replica has reported.
 
 On each broker, `broker/node/run_state.py` proves which logs lost nothing, and `broker/replication/log_reporter.py`
 reports the log ends. If an election may have lost records, `broker/metadata/losses.py` tells the coordinators, which
@@ -59,10 +59,10 @@ class ElectionState(NamedTuple):
     intact: Collection[int]
     """The replicas in `members` that provably still have all acknowledged records."""
     fallback: int | None
-    """The broker id of the partition's last leader, if the controller may fall back on that broker. Otherwise None.
+    """The broker id of the partition's last leader, or None if the controller may not use that broker as a fallback.
 
     The controller waits for the replicas to report where their logs end, but some may not report in time. The
-    controller then holds an unclean election, provided that the `fallback` broker has reported.
+    controller then holds an unclean election, provided that the `fallback` broker is among those that have reported.
 
     There is no fallback if an eligible leader replica (ELR) had left the ISR before the leader stopped. That replica
     may still have records that the leader lost in its crash.
@@ -160,9 +160,9 @@ def _log_end(report: LogReport, reports: Collection[LogReport]) -> tuple[int, in
     """Returns a reported log's (last leader epoch, end offset). This pair is the sort key for finding the longest log.
 
     Logs are compared by epoch first. But a log has no last epoch once retention has deleted all its records. Such an
-    empty log would lose even against logs that end earlier. So an empty log is ranked as if it had an epoch. For
-    example, an empty log ends at offset 100. It gets the highest last epoch of all logs in `reports` that end at offset
-    100 or earlier.
+    empty log would lose even against logs that end earlier. So an empty log takes its epoch from the other logs in
+    `reports`. Suppose that the empty log ends at offset 100. Among the logs that end at or before 100, the highest last
+    epoch is used.
     """
     if report.last_epoch != UNKNOWN:
         return report.last_epoch, report.end_offset
@@ -172,8 +172,9 @@ def _log_end(report: LogReport, reports: Collection[LogReport]) -> tuple[int, in
 def add_loss(losses: tuple[Loss, ...], loss: Loss) -> tuple[Loss, ...]:
     """Returns a partition's list of recorded data losses, with `loss` appended.
 
-    Earlier losses that the new one makes redundant are dropped. For example, a loss of the records from offset 80 on
-    replaces an earlier loss from offset 100 on. Earlier losses at an unknown offset are dropped too.
+    The new loss replaces any earlier loss that it covers. For example, a loss that starts at offset 80 covers a loss
+    that starts at offset 100. Earlier losses at an unknown offset are dropped too. The list keeps at most LOSSES_MAX
+    entries.
     """
     earlier = [each for each in losses if each.end_offset != UNKNOWN and not 0 <= loss.end_offset <= each.end_offset]
     return (*earlier, loss)[-LOSSES_MAX:]

@@ -7,13 +7,13 @@ returns a record with only the changed fields, or None if nothing changes.
 The rules for elections:
 
 - A new leader normally comes from the ISR, or from the ELR if the ISR is empty.
-- If no such replica can lead, the brokers report their logs, and the replica with the longest log is elected
+- If no such replica can lead, the brokers report where their logs end, and the replica with the longest log is elected
   (longest_log.py). If that log may lack records, a possible data loss is recorded.
 - Some brokers may not support these reports. In that case, the last known leader is elected once the ISR and the ELR
   are empty, unless its log has been recreated.
 - Electing any other replica is an unclean election. An unclean election shrinks the ISR to the new leader, and marks
   the partition as recovering.
-- Replicas on a full disk or on a recently impaired broker are the last choice.
+- Replicas on a full disk or on a broker that was recently declared impaired are the last choice.
 
 Invariants:
 
@@ -150,9 +150,9 @@ class PartitionChange:
     def _is_isr_stale(self) -> bool:
         """Whether the ISR of a leaderless partition lists replicas that may no longer be in sync.
 
-        Without the ELR feature, the metadata must never have an empty ISR. So when the last in-sync replicas go down,
-        the ISR keeps listing them. But those replicas may have lost records in the crash. The controller therefore
-        compares their logs, and elects the replica with the longest log.
+        Without eligible leader replicas (ELR), the metadata must never have an empty ISR. So when the last in-sync
+        replicas go down, the ISR keeps listing them. But those replicas may have lost records in the crash. The
+        controller therefore compares their logs, and elects the replica with the longest log.
         """
         before = self._partition
         return bool(before.isr) and not before.has_leader and before.pending_election is not None
@@ -265,7 +265,7 @@ class PartitionChange:
         return self.election in (ElectionType.UNCLEAN, ElectionType.FORCED)
 
     def _note_loss(self, leader: int) -> None:
-        """Adds a possible data loss to the partition's metadata, because the newly elected `leader` may lack
+        """Notes in the partition's metadata that data may have been lost, because the newly elected `leader` may lack
         acknowledged records. Also clears the ELR and the election candidates, since only the new leader's log counts
         from now on.
         """
@@ -281,7 +281,7 @@ class PartitionChange:
     def _complete_last_loss(self) -> None:
         """Fills in the offset of the partition's last recorded data loss, if that offset is still unknown.
 
-        That offset is the log end offset of the newly elected leader. An operator can force an election before the
+        A loss's offset is the log end offset of the newly elected leader. An operator can force an election before the
         elected broker has reported its log end offset. The loss is then recorded without an offset, until the broker's
         report arrives.
         """
@@ -410,7 +410,8 @@ class PartitionChange:
         """Returns the last-resort replica, which may be elected later if no other replica qualifies.
 
         Normally that is the last known leader. But that leader's log directory may be missing. In that case the last
-        member of the ELR is chosen instead, or the last election candidate if the ELR is empty.
+        entry in the ELR is chosen instead. If the ELR is empty, the last entry in the list of election candidates is
+        chosen.
 
         The result is a tuple with the replica's broker id, or an empty tuple if there is no such replica.
         """

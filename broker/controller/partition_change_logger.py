@@ -1,7 +1,7 @@
 """Logs the active controller's partition changes: leader elections with their reasons, and reassignments.
 
-The first few changes in a period get a line each. The rest are counted and summarized in one line at the end of the
-period. Counterpart: the log lines of ReplicationControlManager.
+In each period of `PERIOD_S`, the first few changes get a line each. The rest are counted and summarized in one line at
+the end of the period. Counterpart: the log lines of ReplicationControlManager.
 """
 
 from __future__ import annotations
@@ -30,17 +30,20 @@ from protocol.schema import Message
 logger = logging.getLogger(__name__)
 
 LINES_MAX: Final = 10
-"""The maximum number of log lines for each kind of change in one period."""
+"""The maximum number of log lines for each kind of change in one period of `PERIOD_S`."""
 PERIOD_S: Final = 10.0
 GROUPS_MAX: Final = 5
-"""The maximum number of groups that one summary line lists. The largest groups are chosen.
+"""The maximum number of groups of similar partition changes that one summary line lists.
 
-A group is a set of similar partition changes, such as all moves from broker 1 to broker 2.
+For example, all moves from broker 1 to broker 2 form one group. The largest groups are chosen.
 """
 
 
 class _ChangeCategory:
-    """Logs the first partition changes of one kind in each period, and counts the rest for a summary line."""
+    """Logs one kind of partition change.
+
+    In each period of `PERIOD_S`, the first few changes get a line each. The rest are counted for a summary line.
+    """
 
     def __init__(self, summary: str, group: str, level: int = logging.INFO) -> None:
         """Creates a category of partition changes. Changes beyond the limit on log lines are reported in one summary
@@ -48,7 +51,8 @@ class _ChangeCategory:
 
             12 more partitions have been moved: 8 from 1 to 2; 4 from 1 to 3
 
-        In this example, `summary` is "{} more partitions have been moved", and `group` is "from %s to %s".
+        `summary` is the format of the line's beginning, here "{} more partitions have been moved". `group` is the
+        format for each group of similar changes, here "from %s to %s".
         """
         self._summary = summary
         self._group = group
@@ -57,8 +61,8 @@ class _ChangeCategory:
         self._rest: Counter[tuple[object, ...]] = Counter()
 
     def log_change(self, line: str, *values: object) -> None:
-        """Logs one partition change. Once this period's limit on log lines has been reached, the change is only counted
-        for the summary line.
+        """Logs one partition change. If `LINES_MAX` lines have already been logged in the current period, the change is
+        only counted for the summary line.
 
         `line` is a format string, and `values` are its arguments. The first two values must be the topic and the
         partition. The remaining values, such as broker ids, decide which changes the summary line counts together.
@@ -106,8 +110,8 @@ class PartitionChangeLogger:
         self._period: asyncio.TimerHandle | None = None
 
     def on_records(self, before: MetadataImage, records: Iterable[VersionedRecord], reason: str) -> Steps[None]:
-        """Logs the leader changes and reassignments in `records`. `before` is the metadata image without these records,
-        and `reason` says why the controller writes them.
+        """Logs the leader changes and reassignments in `records`. `before` is the metadata image from before these
+        records, and `reason` says why the controller writes them.
         """
         for record, _ in records:
             yield
@@ -228,7 +232,7 @@ def _format_ids(brokers: Sequence[int]) -> str:
 
 
 def reason_of(request: Message) -> str:
-    """Returns the reason to log for the partition changes that a request causes."""
+    """Returns a phrase for the log that explains why `request` changes partitions, such as "broker 2 is back"."""
     match request:
         case BrokerHeartbeatRequest() if request.want_shut_down:
             return f"broker {request.broker_id} is about to stop"

@@ -46,8 +46,8 @@ class TaskIntervals(NamedTuple):
     unclean_election_interval_s: float | None = 300.0
     token_check_interval_s: float | None = None
     is_disk_full: Callable[[], bool] = lambda: False
-    """Returns whether the metadata log's disk is full. No NoOpRecords are written then, because they would use up the
-    disk's reserved space within days."""
+    """Returns whether the metadata log's disk is full. If so, the controller stops writing NoOpRecords, because they
+    would use up the disk's reserved space within days."""
 
 
 class PeriodicTasks:

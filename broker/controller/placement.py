@@ -1,7 +1,7 @@
 """Chooses the brokers for new replicas. Spreads the replicas over racks, over machines, and over the brokers of a
 machine.
 
-The partitions of one request go through the racks in round-robin order, and within each rack through its brokers. Both
+For the partitions of one request, racks are chosen in round-robin order, and so are the brokers within each rack. Both
 orders start at a random position. This spreads the replicas of each partition, and also the partitions themselves.
 After every N partitions, the racks and brokers are shuffled, so that assignments do not repeat. N is the number of
 unfenced brokers.
@@ -16,8 +16,8 @@ Some brokers are avoided:
 - A fenced broker gets replicas only if there are too few unfenced brokers. It is never the first replica, which is the
   preferred leader.
 - A broker whose directories are all cordoned gets no replicas.
-- A broker that is shutting down normally gets no replicas either. But if barnabas.topic.min.replicas is above 1, such a
-  broker is treated like a fenced broker. That keeps topic creation from failing for lack of brokers during a restart.
+- Normally, a broker that is shutting down gets no replicas either. But if barnabas.topic.min.replicas is above 1, such
+  a broker is treated like a fenced broker. That keeps topic creation from failing for lack of brokers during a restart.
 - A broker with full disks gets no replicas, as long as the other brokers cover enough racks and machines. Otherwise it
   gets its usual share of replicas, because an assignment lasts much longer than a disk stays full. Even then, it is not
   made a preferred leader.
@@ -122,8 +122,9 @@ class ReplicaPlacer:
 
 
 def replication_error(replication_factor: int, reason: str) -> ApiError:
-    """Returns the error for too few brokers. The error message begins like Kafka's, because programs search for that
-    text."""
+    """Returns the error for a replication factor that needs more brokers than are available. The error message begins
+    like Kafka's, because programs search for that text.
+    """
     return ApiError(
         ErrorCode.INVALID_REPLICATION_FACTOR,
         f"Unable to replicate the partition {replication_factor} time(s): {reason}.",

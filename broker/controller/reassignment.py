@@ -1,5 +1,5 @@
-"""Begins, cancels and lists reassignments, which move partitions to other brokers. A reassignment completes elsewhere,
-as part of an ISR change.
+"""Begins, cancels and lists reassignments, which move partitions to other brokers. This module does not complete them:
+a reassignment completes as part of an ISR change.
 
 During a reassignment, the partition's replica list has the target replicas first, and then the replicas to be removed.
 The partition's metadata also says which replicas are being added and which are being removed.

@@ -2,10 +2,10 @@
 
 Suppose that a broker's machine is replaced, and the old machine is later switched on again. While the new machine is
 restarting, the old machine could register in its place. The old machine would then serve its outdated logs, and the new
-machine could no longer register. Apache Kafka allows that.
+machine could no longer register. Apache Kafka does not prevent this.
 
-Here the controller notices a replacement when a broker registers with none of its previous log directories. The
-controller stores a list of the previous directories in the new registration, and rejects any process that tries to
+Here the controller notices a replacement when a broker registers with none of its previous log directories. The new
+registration then gets a list of those previous directories, and the controller rejects any process that tries to
 register with them. The list is kept until the broker is unregistered.
 """
 
@@ -34,9 +34,9 @@ def check_not_replaced(
     The old directories are still accepted in two cases:
 
     1. They include `voter_directory`.
-    2. A leaderless partition may have its replica on them, for example because the broker was once started with the
-       wrong disk. In this case, the broker's address must be unchanged, and the newer directories must not include
-       `voter_directory`.
+    2. The old directories may hold the broker's replica of a leaderless partition, for example because the broker was
+       once started with the wrong disk. In this case, the broker's address must be unchanged, and the newer directories
+       must not include `voter_directory`.
     """
     if not existing.has_replaced(request.log_dirs) or voter_directory in request.log_dirs:
         return
@@ -52,7 +52,8 @@ def check_not_replaced(
 
 
 def list_replaced_directories(existing: BrokerRegistration, directories: list[Uuid]) -> tuple[Uuid, ...]:
-    """Returns the updated list of a broker's replaced log directories, when it registers again with `directories`.
+    """Returns the updated list of a broker's replaced log directories. The broker is registering again with
+    `directories`.
 
     If all of `directories` are new, the broker's disks were replaced. The directories of its previous registration are
     then added to the list. Otherwise the list stays as it is.

@@ -1,4 +1,5 @@
-"""Keeps the log end offsets that brokers report in heartbeats, for electing the replica with the longest log.
+"""Keeps the log end offsets that brokers report in heartbeats. The controller uses them to elect the replica with the
+longest log.
 
 The offsets are kept only in memory, because each heartbeat repeats them.
 """

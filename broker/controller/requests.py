@@ -1,9 +1,9 @@
 """The entry point to this process's controller. Requests come from the controller listener, or from a broker in the
 same process.
 
-Every request for the controller or Raft passes here with its sender, and is authorized here if there is an authorizer.
-Requests about the quorum itself go to Raft, all others to the controller. The changes that requests make go to the
-audit log. Counterpart: ControllerApis.
+Every request for the controller or Raft passes through this module. If there is an authorizer, the sender's permissions
+are checked here. Requests about the quorum itself go to Raft, all others to the controller. The resulting changes are
+written to the audit log. Counterpart: ControllerApis.
 """
 
 from __future__ import annotations
@@ -49,7 +49,9 @@ class ControllerRequests:
         authorizer: Authorizer | None = None,
         required_acls: Mapping[int, tuple[RequiredAcl, ...]] | None = None,
     ) -> None:
-        """Creates the entry point. `required_acls` maps each API key to the ACLs that the request as a whole needs."""
+        """Creates the controller's entry point for requests. `required_acls` maps each API key to the ACLs that the
+        request as a whole needs.
+        """
         self._authorizer = authorizer
         self._required_acls = required_acls or {}
         self._quota = quota
@@ -69,8 +71,8 @@ class ControllerRequests:
         self._controller.add_leadership_listener(listener)
 
     def handle(self, request: Message, version: int, origin: Origin) -> asyncio.Future[Message]:
-        """Authorizes and starts a request, and returns a future for its response. The future fails with ApiError, such
-        as NOT_CONTROLLER if this controller is not active.
+        """Authorizes a request and starts handling it. Returns a future for the response. The future may fail with
+        ApiError, for example with NOT_CONTROLLER if this controller is not active.
         """
         if request.SPEC.key in HANDLED_BY_RAFT:
             return self.handle_raft(request, version, origin)
@@ -92,7 +94,9 @@ class ControllerRequests:
         return then(self._decide(left, version, origin), finish)
 
     def _decide(self, request: Message, version: int, origin: Origin) -> asyncio.Future[Message]:
-        """Passes the request to the controller, and charges the sender's quota for topic changes."""
+        """Passes the request to the controller. A request that creates or deletes topics or partitions counts against
+        the sender's controller mutation quota.
+        """
         strict_version = _CHARGED.get(request.SPEC.key)
         if strict_version is None or not self._quota.is_active or origin.is_own:
             return self._submit(request, version, origin, NO_CHARGE)
@@ -117,7 +121,9 @@ class ControllerRequests:
         origin: Origin,
         connection: MonitoredConnection,
     ) -> asyncio.Future[Message]:
-        """Handles a broker's heartbeat, and from then on monitors `connection` to detect that the broker has died."""
+        """Handles a broker's heartbeat, and from then on monitors `connection` in order to notice if the broker
+        dies.
+        """
         try:
             self._check(request, origin)
         except ApiError as error:

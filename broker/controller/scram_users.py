@@ -1,7 +1,8 @@
-"""Turns AlterUserScramCredentials requests into records.
+"""Turns AlterUserScramCredentials requests into metadata records.
 
-The client sends the salted password; the controller stores only the derived keys that verify a login. Each user has its
-own result, and may be altered only once per request. Counterpart: ScramControlManager (KIP-554, KIP-631).
+The client sends the salted password; the controller stores only the derived keys that verify a login. A request may
+alter each user only once, and gets a separate result for each user. Counterpart: ScramControlManager (KIP-554,
+KIP-631).
 """
 
 from __future__ import annotations

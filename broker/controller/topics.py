@@ -3,10 +3,10 @@
 Each topic succeeds or fails on its own. The records of all successful topics form one atomic batch. Names are checked
 against metadata that includes uncommitted changes, so two concurrent requests cannot both create the same topic.
 
-Many frameworks ask for one replica by default. So the controller raises an application's replication factor to
-`barnabas.topic.min.replicas`. If too few brokers are available for that minimum, the controller uses the number of
-available brokers as the minimum. Otherwise a working application could start to fail after `barnabas cluster grow` has
-increased the setting.
+Many frameworks ask for one replica by default. So the controller raises the replication factor in an application's
+request to `barnabas.topic.min.replicas`. If too few brokers are available for that minimum, the controller uses the
+number of available brokers as the minimum. Without this fallback, a working application could start to fail after
+`barnabas cluster grow` has increased the setting.
 
 Counterpart: ReplicationControlManager and the topic handlers of ControllerApis (KIP-4, KIP-195, KIP-464, KIP-516,
 KIP-525).
@@ -162,8 +162,8 @@ def _check_new_name(view: ControllerView, name: str, folders: Mapping[str, str] 
     """Raises ApiError unless a new topic may have this name.
 
     On a case-insensitive file system, `folders` maps the lowercase name of each existing topic to its real name.
-    Elsewhere `folders` is None. The map is used to detect, for example, that `Orders` would share folders with
-    `orders`.
+    Elsewhere `folders` is None. The map is used to detect, for example, that `Orders` would share partition folders
+    with `orders`.
     """
     if name == CLUSTER_METADATA_TOPIC:
         raise ApiError(ErrorCode.INVALID_REQUEST, f"{name} is the cluster's own log and cannot be created.")
@@ -354,7 +354,7 @@ class _ResponseConfigs:
 
 
 class _TopicReference(NamedTuple):
-    """A topic as a DeleteTopics request identifies it: by name or by id."""
+    """The name or the id by which a DeleteTopics request identifies a topic."""
 
     name: str | None
     topic_id: Uuid

@@ -97,7 +97,8 @@ class ConfigRules(ListRules, Protocol):
     ) -> str:
         """Returns the effective value of a topic setting.
 
-        In order of precedence, it comes from the topic, the broker, the cluster, the properties file, or the default.
+        In order of precedence, the value comes from the topic, the broker's dynamic settings, the cluster's dynamic
+        defaults, the properties file, or the built-in default.
         """
         ...
 
@@ -108,7 +109,7 @@ class ConfigRules(ListRules, Protocol):
     def effective_topic_config(
         self, topic: Mapping[str, str], broker: Mapping[str, str], cluster: Mapping[str, str]
     ) -> Sequence[EffectiveConfig]:
-        """Returns every topic key with its effective value and source, sorted by name."""
+        """Returns every topic setting with its effective value and source, sorted by name."""
         ...
 
 
@@ -206,7 +207,7 @@ class ControllerResult(NamedTuple, Generic[Response_co]):
 
 
 class ActiveController(Protocol):
-    """The controller's interface for its components, such as the broker sessions and the periodic tasks."""
+    """The interface that the controller offers to its own components, such as broker sessions and periodic tasks."""
 
     @property
     def is_active(self) -> bool: ...
@@ -288,6 +289,5 @@ class MetadataQuorum(Protocol):
 
     def upgrade_kraft_version(self, epoch: int, kraft_version: int, validate_only: bool) -> None:
         """Upgrades the quorum's kraft.version, or only validates the upgrade. Raises ApiError if a voter does not
-        support the level.
-        """
+        support the new version."""
         ...

@@ -5,9 +5,9 @@ Start with `runtime/shard.py`.
 A shard is the state machine of one partition of an internal topic, such as `__consumer_offsets`. `runtime/` runs a
 shard for each such partition that this broker leads. A request reads the shard's state and returns records, a reply and
 timers. The records are appended and then replayed into the state. The reply is sent when the high watermark has passed
-all records that the reply depends on. Sessions, timers and waiting joins are soft state: they are kept only in memory,
-and are lost with leadership. When a broker loses leadership, it first fails all pending replies, so no offset commit is
-acknowledged and then truncated.
+all records that the reply depends on. Sessions, timers and pending JoinGroup requests are soft state: they are kept
+only in memory, and are lost with leadership. When a broker loses leadership, it first fails all pending replies, so no
+offset commit is acknowledged and then truncated.
 
 A broker that is cut off from the network does not learn that another broker has become the coordinator. Its writes do
 no harm, because they are never committed. But it could return stale offsets, and a transaction would then process

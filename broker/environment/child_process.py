@@ -170,7 +170,8 @@ class ChildProcess:
 def _duplicate(files: Sequence[File | socket.socket]) -> list[int]:
     """Duplicates the files' descriptors, for sending them to the child.
 
-    The original files may be closed, and their descriptor numbers reused, before the message is sent.
+    Duplicates are needed because the originals might be closed before the message is sent. Their descriptor numbers
+    could then belong to other files.
     """
     descriptors: list[int] = []
     try:

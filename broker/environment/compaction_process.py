@@ -1,9 +1,9 @@
 """The child process that runs log compaction for a node. `compactors.py` starts it.
 
-The process imports very little, because its memory adds to the node's.
+The process imports very few modules, because its memory use adds to the node's.
 
-If the node crashes, this process may keep running for a moment, while the restarted node starts another one. To keep
-the two from compacting the same log, each locks the log's directory.
+If the node crashes, this process may keep running for a moment, while the restarted node starts a new compaction
+process. To keep both from compacting the same log, each process locks the log's directory.
 """
 
 from __future__ import annotations

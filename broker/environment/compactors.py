@@ -1,10 +1,11 @@
 """Runs log compaction in a child process of the node.
 
 Reading gigabytes record by record would starve the event loop of the GIL. So the node starts a child process
-(`compaction_process.py`) with a lower CPU and memory priority. The child receives a job and reports each finished
-segment; the caller swaps the segments into the log. When the node dies, the child reads end of file and exits.
+(`compaction_process.py`) that has a lower CPU priority, and is killed first if memory runs out. The child receives a
+job and reports each finished segment; the caller swaps the segments into the log. When the node dies, the child reads
+end of file and exits.
 
-With simulated files and time, `local_compactor.py` does the same in this process.
+With simulated files and time, `local_compactor.py` does the same work without a child process.
 
 Counterpart: the threads of LogCleaner.
 """

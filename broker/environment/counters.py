@@ -1,7 +1,7 @@
 """Counters and histograms behind the metrics: plain integers, read when the metrics page is requested.
 
-Counting costs one addition; recording a duration adds a search in a short tuple. Prometheus names are defined
-elsewhere. Counterpart: BrokerTopicMetrics, RequestMetrics.
+Counting costs one addition. Recording a duration also costs a search in a short tuple of bucket bounds. Prometheus
+names are defined elsewhere. Counterpart: BrokerTopicMetrics, RequestMetrics.
 """
 
 from __future__ import annotations
@@ -19,8 +19,9 @@ FORGOTTEN_MAX: Final = 1000
 _SHORTEST_S: Final = 10e-6
 _GROWTH: Final = 1.2
 BOUNDS_S: Final = tuple(_SHORTEST_S * _GROWTH**power for power in range(88))
-"""Upper bounds of the histogram buckets, from 10 us to 77 s, plus an overflow bucket. A quantile computed from them is
-off by 20 % at most, and typically by 10 %."""
+"""Upper bounds of the histogram buckets, from 10 us to 77 s. One more bucket holds all longer durations. A quantile
+computed from the buckets is off by 20 % at most, and typically by 10 %.
+"""
 
 
 class DurationHistogram:
@@ -40,7 +41,7 @@ class DurationHistogram:
 
 
 def sum_histograms(histograms: Sequence[DurationHistogram]) -> DurationHistogram:
-    """Returns a new histogram with the durations of one or more histograms."""
+    """Returns a new histogram that is the sum of `histograms`, which must not be empty."""
     total = DurationHistogram()
     total.counts = histograms[0].counts.copy()
     for other in histograms[1:]:
@@ -85,9 +86,10 @@ class RequestStats:
         self.parked = 0
         """The number of requests whose response is currently delayed."""
         self._immediate = DurationHistogram()
-        """The times of the requests that waited neither before nor after their handler, as most do.
+        """The durations of the requests that did not wait before or after their handler ran. Most requests do not wait.
 
-        One duration says everything about such a request, so it is left out of the next three histograms.
+        One duration says everything about such a request, so the request is left out of `_queue`, `_local` and
+        `_total`.
         """
         self._queue = DurationHistogram()
         self._local = DurationHistogram()

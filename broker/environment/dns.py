@@ -1,9 +1,9 @@
 """Resolves host names. If the DNS lookup for one name hangs, it does not delay the lookups for other names.
 
 `getaddrinfo` blocks and cannot be cancelled. The event loop has only two threads for such lookups. If the lookups of
-one name hang, they soon occupy both threads, even after their callers have given up. Here each name has at most one
-lookup at a time, on a thread of its own. While DNS is slow or fails temporarily, the addresses from the last successful
-lookup are used. They are no longer used once DNS says that the name does not exist.
+one name hang, they soon occupy both threads, even after their callers have given up. So this module runs each lookup on
+a thread of its own, and at most one lookup per name at a time. While DNS is slow or fails temporarily, the addresses
+from the last successful lookup are used. They are no longer used once DNS says that the name does not exist.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ class _Host:
     addresses: list[str] | None = None
     lookup: Future[list[str]] | None = None
     is_stale: bool = False
-    """Whether `addresses` may be out of date, because a later lookup has failed or timed out."""
+    """Whether `addresses` may be out of date, because a more recent DNS lookup has failed or timed out."""
 
     @property
     def is_resolving(self) -> bool:
@@ -115,4 +115,5 @@ class Resolver:
 
 
 resolver: Final = Resolver()
-"""The resolver that all nodes in this process share. Simulated nodes use only addresses, and never call it."""
+"""The resolver that all nodes in this process share. Simulated nodes use IP addresses instead of host names, and never
+call it."""

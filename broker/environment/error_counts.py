@@ -23,7 +23,7 @@ from protocol.tables import ERROR_CODE
 
 ErrorCounts = defaultdict[int, int]
 CountErrors = Callable[[Any, ErrorCounts], None]
-"""A function that counts the error codes in a response (its first argument), and adds them to its second argument."""
+"""A function `(response, counts)` that counts the error codes in `response`, and adds the numbers to `counts`."""
 
 
 @cache

@@ -1,4 +1,4 @@
-"""A byte range of a log file that is read in chunks while it is sent to a client.
+"""A byte range of a log file, to be read and sent to a client one chunk at a time.
 
 A `FileRange` stands in for the bytes of a response's `records` field. The range's length is known, but its bytes are
 read only as the socket accepts them. So a client that requests 50 MB and does not read costs one chunk of memory.
@@ -32,7 +32,8 @@ class FileRange:
     def __init__(self, file: ReadableFile, position: int, size: int, disk: str = "") -> None:
         """Creates a range of `size` bytes at `position` in the file.
 
-        `disk` names the file's log directory. Data that is not in the page cache is read on that directory's threads.
+        `disk` names the file's log directory. Data that is not in the page cache is read on the I/O threads that serve
+        that directory.
         """
         self.file = file
         self.position = position

@@ -1,8 +1,8 @@
 """A full garbage collection in short steps.
 
 Python's collector cannot be interrupted, and spends most of its time scanning live objects. So this module first finds
-the live objects in short steps, by following references from some roots, and freezes them. The collector then scans
-only the remaining objects.
+the live objects in short steps, by following references from some roots. It freezes the objects that it has found
+(`gc.freeze`). The collector then scans only the remaining objects.
 
 The program may change any object between the steps, so the search can be wrong. That is safe, because only the
 collector decides what is garbage. If the search misses a live object, the collector merely has more to scan. If an
@@ -28,7 +28,7 @@ def collect_in_steps(roots: list[object]) -> Iterator[None]:
     This function examines all objects, including frozen ones (`gc.freeze`). At the end it freezes the surviving
     objects, so that Python's ordinary collections skip them.
 
-    Without the C extension, the whole collection is a single step.
+    Without Barnabas's C extension, the whole collection is a single step.
     """
     gc.disable()  # The youngest generation holds the objects found so far.
     try:

@@ -1,4 +1,4 @@
-"""Pauses the garbage collector during large imports.
+"""Pauses the garbage collector while many Python modules are imported.
 
 Objects created by an import live as long as the process. The collector, which runs every few hundred allocations, would
 scan them repeatedly in vain, costing a tenth of a node's start time.

@@ -30,12 +30,11 @@ no garbage.
 """
 NEVER: Final = 2**30
 OLD: Final = 2_000
-"""The most objects that may stay unfrozen after a garbage collection. If more objects survive, they are all frozen
-(`gc.freeze`), so that later collections skip them. Scanning this many objects takes a millisecond or two.
-"""
+"""The maximum number of objects that may stay unfrozen after a garbage collection. If more objects survive, they are
+all frozen (`gc.freeze`), so that later collections skip them. Scanning this many objects takes a millisecond or two."""
 FULL_COLLECTION_S: Final = 600.0
 MANY: Final = 10_000
-"""The number of unfrozen objects at which the scheduler freezes them (`gc.freeze`) without first scanning them for
+"""If at least this many objects are unfrozen, the scheduler freezes them (`gc.freeze`) without first scanning them for
 garbage. Later collections ignore frozen objects.
 
 Scanning this many objects would take too long. It would also free little, because most of them belong to a response
@@ -43,7 +42,7 @@ that is still in use.
 """
 MUCH: Final = 5_000
 """The periodic full garbage collection is skipped unless the number of allocated memory blocks has grown by more than
-this. Most blocks are under 100 bytes."""
+this. A block is usually under 100 bytes."""
 TOO_MUCH: Final = 3_000_000
 """The minimum growth in allocated memory blocks that can trigger an early full garbage collection, ahead of the
 periodic one."""
@@ -106,8 +105,8 @@ def count_objects() -> int:
     """Counts the objects that the garbage collector tracks.
 
     The list from `gc.get_objects` is built, counted and freed in one step that does not release the GIL. That matters
-    because the list refers to tuples that other threads are still building. Python cannot resize a tuple that has a
-    second reference. So such a thread would fail if it ran while the list exists.
+    because the list may refer to a tuple that another thread is still building. Python cannot resize a tuple that has a
+    second reference. So the other thread would fail if it ran while the list exists.
     """
     return next(map(len, iter(gc.get_objects, None)))
 

@@ -33,12 +33,12 @@ class KnownStore(msgspec.Struct, frozen=True, omit_defaults=True):
     metadata_records: tuple[tuple[int, int, int], ...] = ()
     """Identifies records of the metadata log, each as (offset, epoch, timestamp).
 
-    Each backup point refers to one metadata record, which proves that this cluster owns the backup. This field has the
-    records for the latest backup points that this broker wrote (broker/backup/ownership.py).
+    Each backup point refers to one metadata record. A cluster proves that it owns the backup by having that record.
+    This field lists the records for this broker's latest backup points (broker/backup/ownership.py).
     """
     is_encrypted: bool = False
-    """Whether the backup at this URL is encrypted. The node remembers this itself, because it could not tell from an
-    object store that has been emptied."""
+    """Whether the backup at this URL is encrypted. The node remembers this itself, because the object store no longer
+    shows it once the store has been emptied."""
 
 
 class KnownStoreFile:

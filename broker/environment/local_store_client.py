@@ -1,4 +1,4 @@
-"""Runs jobs on object stores in the node's own process, for nodes with simulated or in-memory files and time."""
+"""Runs object store jobs in the node's own process. Used by nodes with simulated or in-memory files and time."""
 
 from __future__ import annotations
 

@@ -97,7 +97,9 @@ def configure(
 
 
 def gap_line(writer: logging.Handler | logging.Formatter) -> Callable[[int], str]:
-    """Returns a function that formats the notice about dropped log lines, in the format of `writer`."""
+    """Returns a function that builds a warning about a given number of dropped log lines. The warning uses the format
+    of `writer`.
+    """
 
     def line(count: int) -> str:
         message = "%d line(s) of this log are missing here: they could not be written in time"

@@ -37,7 +37,7 @@ class LoopMonitor:
         """The seconds since the event loop last stalled.
 
         The monitor records a stall when its timer fires late. Right after a stall, other code may run before the timer
-        does. So this property also checks the timer, and returns 0 if it is more than STALL_S overdue.
+        does. So this property also checks the timer, and returns 0 if the timer is more than STALL_S overdue.
         """
         now_s = self._clock.monotonic()
         return 0.0 if now_s - self._due_s > STALL_S else now_s - self._stalled_s

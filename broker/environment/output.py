@@ -4,7 +4,8 @@ The program that reads the output may stall: Ctrl-S in a terminal, `| less`, a h
 that waited for it would stall all its clients. So lines are queued in a bounded buffer. On overflow they are dropped,
 and a notice says how many. Written lines are complete and in order.
 
-Like processes.py, this module belongs to the command rather than the node. It is not simulated and has its own thread.
+Like `broker/process/processes.py`, this module is used by the command that runs a node, and is not part of the node
+itself. It is not simulated and has its own thread.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ class NonBlockingOutput(io.TextIOBase):
 
     def __init__(self, fd: int) -> None:
         self.format_gap: Callable[[int], str] = _format_gap
-        """A function that takes the number of dropped output lines, and returns the notice to write in their place."""
+        """A function that takes the number of dropped output lines, and returns the notice to write instead."""
         self._fd = fd
         self._changed = threading.Condition()
         self._unfinished = ""
@@ -83,7 +84,8 @@ class NonBlockingOutput(io.TextIOBase):
     def stop(self) -> None:
         """Stops the thread and discards unwritten lines.
 
-        Call this before closing the descriptor, or the thread would write to the next file that reuses its number.
+        Call this before closing the file descriptor. Otherwise the thread could write to another file that gets the
+        same descriptor number.
         """
         with self._changed:
             self._is_stopped = True

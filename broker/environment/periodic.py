@@ -14,8 +14,8 @@ from typing import Final
 logger = logging.getLogger(__name__)
 
 INTERVAL_MAX_S: Final = 86_400.0
-"""The longest interval of a periodic job. Longer intervals are reduced to this value, because settings can be as high
-as 2^63 ms."""
+"""The longest interval of a periodic job. A setting can ask for up to 2^63 ms, so a longer interval is reduced to this
+value."""
 
 Job = Callable[[], Awaitable[None] | None]
 

@@ -21,12 +21,13 @@ from protocol.extensions.refusals import NAME_CHARACTERS_MAX, Refusal, RefusalKe
 
 ROWS_PER_KIND: Final = 64
 ROWS_PER_OWNER: Final = 16
-"""Limits the rows in the table of refused requests. Each (user, group) pair may have this many rows for each kind of
+"""The maximum number of rows that one (user, group) pair may have in the table of refused requests, for each kind of
 refusal. The limit keeps a single client from pushing all other rows out of the table.
 """
 REPETITIONS: Final = 5
 ATTEMPT_S: Final = 2.0
-"""All refusals within this time after the first one count as a single attempt by the client.
+"""The assumed duration of one attempt by a client. Refusals within this time after an attempt's first refusal count as
+the same attempt.
 
 The reason is that one attempt can consist of several requests.
 """
@@ -34,17 +35,18 @@ BURST_MIN_S: Final = 20.0
 BURST_PAUSE_S: Final = 30.0
 OVERDUE_PAUSES: Final = 3
 WORKING_S: Final = 600.0
-"""How long a denied Metadata or FindCoordinator lookup counts as harmless, once the client is known to work anyway.
+"""How long a denied Metadata or FindCoordinator lookup counts as harmless, once the client is known to work despite the
+denial.
 
 A client is known to work if it sends the lookup on a connection that also produces or fetches records. The client may
 then repeat the lookup every five minutes on other connections, which carry no records. To cover these repetitions, the
 value must be longer than five minutes.
 """
 PERIOD_S: Final = 900.0
-"""The unit of time for expiring rows in the table of refused requests. `kept_periods` is counted in this unit.
+"""The maximum length of a *period*. Rows in the table of refused requests expire after a number of periods
+(`kept_periods`).
 
-This constant is only the maximum. The actual period is the setting `barnabas.lag.stuck.ms`, clamped between
-`BURST_PAUSE_S` and this constant.
+The actual length is the setting `barnabas.lag.stuck.ms`, clamped between `BURST_PAUSE_S` and this constant.
 """
 
 
@@ -142,10 +144,10 @@ class RefusalTable:
         """Makes room in the table for a new row with `key`. Returns False if no room can be made.
 
         If the table is full, a low-priority (`is_optional`) row is evicted first. A normal row is evicted only if it
-        has no recent refusals, and only for another normal row.
+        has no recent refusals and the new row is a normal row too.
 
-        This rule matters when a client keeps retrying more topics than the table can hold. If every refusal evicted a
-        row, no row would stay long enough to show that its refusal recurs.
+        This rule matters when a client keeps retrying its requests for more topics than the table has rows. If every
+        refusal evicted a row, no row would stay long enough to show that its refusal recurs.
         """
         rows = self._rows[key.kind]
         rivals = [each for each in rows if each.principal == key.principal and each.group == key.group]
@@ -205,5 +207,5 @@ def _shorten(key: RefusalKey) -> RefusalKey:
 
 
 def _cut(name: str) -> str:
-    """Truncates a name, and replaces bytes that are not UTF-8, which JSON cannot hold."""
+    """Truncates a name. Also replaces any invalid UTF-8 bytes, because JSON cannot hold them."""
     return name[:NAME_CHARACTERS_MAX].encode(errors="replace").decode()

@@ -1,4 +1,4 @@
-"""Keeps a broker's heartbeats working when one of their optional reports causes an error.
+"""Keeps a broker's heartbeats working when an optional report in a heartbeat causes an error.
 
 The error may occur on the broker, which builds the report, or on the controller, which reads it. A broker whose
 heartbeats stop is fenced. A missing report does much less harm: the controller merely lacks that information.

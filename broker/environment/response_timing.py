@@ -1,7 +1,8 @@
 """Measures the queue time and send time of responses, sampling one request in 64. Kafka samples too.
 
-To find out when a sampled response has been sent, a timer checks the connection at growing intervals. So the code that
-sends responses needs no extra work. Counterpart: ResponseQueueTimeMs and ResponseSendTimeMs of RequestMetrics.
+To find out when a sampled response has been sent, a timer checks the connection at growing intervals. This polling
+keeps the measurement out of the code that sends responses. Counterpart: ResponseQueueTimeMs and ResponseSendTimeMs of
+RequestMetrics.
 """
 
 from __future__ import annotations

@@ -21,7 +21,7 @@ STEP_MS: Final = 5 * 60_000
 """The largest sudden change of the wall clock that retention accepts immediately, as an ordinary correction. A larger
 change counts as a jump, and a jump forward is ignored for a while."""
 TRUSTED_AFTER_S: Final = 3600.0
-"""How long retention ignores a jump forward of the wall clock. The jump must be accepted eventually, because it may be
+"""How long retention ignores a forward jump of the wall clock. The jump must be accepted eventually, because it may be
 real, as when a machine wakes from sleep."""
 
 

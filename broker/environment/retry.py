@@ -11,8 +11,8 @@ from common.peer_errors import PeerErrorLog
 
 class RetryBackoff:
     def __init__(self, log: logging.Logger, what: str, *, first_s: float, longest_s: float) -> None:
-        """Creates a backoff from `first_s` to `longest_s`. `what` names the operation in log messages, such as "the
-        registration of controller 1".
+        """Creates a backoff whose delay grows from `first_s` to `longest_s`. `what` names the operation in log
+        messages, such as "the registration of controller 1".
         """
         self._what = what
         self._backoff = Backoff(first_s, longest_s)

@@ -1,7 +1,7 @@
 """Keeps the node's list of active data safeguards, for the log, the metrics and `barnabas doctor`.
 
 A safeguard is a condition in which the node holds back an action in order to protect data.
-`protocol/extensions/safeguards.py` defines them.
+`protocol/extensions/safeguards.py` defines the safeguards.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ DETAIL_CHARACTERS_MAX: Final = 360
 SHORT_DETAIL_CHARACTERS_MAX: Final = 100
 """The length to which each safeguard's description is cut if the list of active safeguards is too large.
 
-The list is sent as JSON, and must fit into one Kafka protocol string. This length is small enough even if each
+The list is sent as JSON, and must fit into one Kafka protocol string. With this length, the list fits even if each
 character takes six bytes in JSON.
 """
 STRING_BYTES_MAX: Final = 2**15 - 1
@@ -38,7 +38,7 @@ class Safeguards:
 
     def update(self, reason: Reason, subject: str, detail: str | None) -> None:
         """Activates the safeguard with this `reason` for `subject`, such as a partition. `detail` is its description.
-        If `detail` is None, the safeguard ends instead."""
+        Pass `detail=None` to end the safeguard."""
         active = self._active[reason]
         if detail is None:
             if active.pop(subject, None) is not None:
@@ -70,8 +70,8 @@ class Safeguards:
         return len(self._active[reason])
 
     def listed(self) -> list[Safeguard]:
-        """Returns the active safeguards, but only the first few for each reason. The list is limited so that its JSON
-        fits into one Kafka protocol string.
+        """Returns the active safeguards, at most a few per `Reason`. The list is limited so that its JSON fits into one
+        Kafka protocol string.
         """
         for count in range(LISTED_PER_REASON, 0, -1):
             listed = self._first(count, DETAIL_CHARACTERS_MAX)

@@ -1,7 +1,7 @@
 """A sum over a sliding time window, kept as samples that expire.
 
-To compute a rate, the caller chooses the divisor. Any time unit works if it is used consistently. Counterpart:
-SampledStat, WindowedSum.
+To get a rate, the caller divides the sum by a duration of its choice. Any time unit works if it is used consistently.
+Counterpart: SampledStat, WindowedSum.
 """
 
 from __future__ import annotations

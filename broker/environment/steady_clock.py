@@ -15,8 +15,10 @@ from broker.environment.environment import Clock
 
 
 class SteadyClock:
-    """A `Clock` that ignores a jump of the wall clock by more than `step_ms`, until the new time has persisted for a
-    while. It notices jumps only when it is read."""
+    """A `Clock` that ignores a jump of the system's time until the new time has persisted for a while.
+
+    Only a change of more than `step_ms` counts as a jump. Jumps are noticed only when `wall_ms` is called.
+    """
 
     def __init__(self, clock: Clock, step_ms: int, shortest_wait_s: float, longest_wait_s: float) -> None:
         self._clock = clock

@@ -1,12 +1,12 @@
 """Runs jobs on object stores (`storage/remote/jobs.py`) in the node's I/O process.
 
-The store's library brings threads and buffers, and TLS, compression and encryption take CPU time. So all of that runs
-in a child process (`store_process.py`), which starts with the first job and is stopped when idle. The node may rename
-or delete files while a job runs. So a job gets open file descriptors instead of paths. No record passes through the
-node's event loop. The node sends a job as `(id, lane, location, job)` and cancels it with its id. The process responds
-with `(id, result or StoreError)`.
+An object store's client library needs threads and buffers. TLS, compression and encryption also take CPU time. So all
+of that runs in a child process (`store_process.py`), which starts with the first job and is stopped when idle. The node
+may rename or delete files while a job runs. So a job gets open file descriptors instead of paths. No record passes
+through the node's event loop. The node sends a job as `(id, lane, location, job)` and cancels it with its id. The
+process responds with `(id, result or StoreError)`.
 
-With simulated files and time, `local_store_client.py` runs the same jobs in this process.
+With simulated files and time, `local_store_client.py` runs the same jobs in the node's own process.
 """
 
 from __future__ import annotations
@@ -47,7 +47,8 @@ logger: Final = logging.getLogger(__name__)
 
 
 class Lane(enum.Enum):
-    """A kind of object store job. Each kind has its own concurrency limit, so that slow jobs delay no other kind."""
+    """A kind of object store job. Each kind has its own concurrency limit, so that slow jobs of one kind do not delay
+    the other kinds."""
 
     READ = "read"
     COPY = "copy"
@@ -57,16 +58,16 @@ class Lane(enum.Enum):
     BACKUP_CONTROL = "backup-control"
     """Small requests to the backup's object store.
 
-    Tiered storage sends its small requests through the lane CONTROL, possibly to a different store. If that store
-    hangs, this separate lane keeps the backup's requests from waiting.
+    Tiered storage sends its small requests through the lane CONTROL, possibly to a different store. With a separate
+    lane, the backup's requests are not delayed if the tiered store hangs.
     """
 
 
 CONCURRENCY: Final = {Lane.READ: 64, Lane.COPY: 2, Lane.BACKUP: 2, Lane.CONTROL: 4, Lane.BACKUP_CONTROL: 4}
 """The maximum number of concurrent object store jobs of each kind.
 
-These limits bound the memory of the child process that runs the jobs: an upload buffers up to three parts, and a read
-buffers one chunk. remote.log.reader.threads limits the reads further.
+These limits bound the memory of the child process that runs the jobs: a multipart upload buffers up to three parts, and
+a read buffers one chunk. remote.log.reader.threads limits the reads further.
 """
 
 
@@ -75,8 +76,8 @@ class StoreClient(Protocol):
         """Runs a job on an object store, without retries, and returns its result. The job first waits if too many jobs
         of the same kind (`lane`) are running. Raises StoreError.
 
-        The caller must limit the number of its waiting jobs, and is responsible for retries. A failed or cancelled job
-        may still write to the store later.
+        The caller must limit how many of its jobs are waiting, and is responsible for retries. A failed or cancelled
+        job may still write to the store later.
         """
         ...
 

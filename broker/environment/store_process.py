@@ -25,8 +25,8 @@ from storage.remote.opening import open_store
 from storage.remote.upload_pacer import PACER
 
 UPLOAD_NICENESS: Final = 10
-"""The nice value of upload threads, so that they yield the CPU to the node. Reads keep their priority, because
-consumers wait for them.
+"""The nice value of upload threads, so that they yield the CPU to the node. Download threads keep their priority,
+because consumers wait for the downloads.
 """
 _UPLOAD_LANES: Final = ("copy", "backup")
 _MAX_THREADS_PER_LANE: Final = 64
@@ -74,7 +74,7 @@ class _JobRunner:
         self._lanes[lane].submit(self._run, job_id, location, job)
 
     def cancel(self, job_id: int) -> None:
-        """Cancels a job, by making its next use of a file fail.
+        """Cancels a job, by making its next file operation fail.
 
         The job cannot be stopped directly, because a thread cannot be interrupted.
         """

@@ -1,7 +1,7 @@
 """Syncs open files on threads of the C extension, which never take the interpreter lock.
 
-A Python thread would have to wait for that lock twice per sync. On a busy node, a slow write would spend most of its
-time in these waits rather than on the disk.
+A Python thread would have to wait for that lock twice per sync. On a busy node, these waits would delay the slowest
+writes more than the disk does.
 """
 
 from __future__ import annotations
@@ -40,7 +40,8 @@ class SyncPool(Generic[T]):
         self._loop.add_reader(self._event, self._take_results)
 
     def start(self, descriptor: int, owner: T) -> None:
-        """Starts syncing a file. `owner` is passed to `on_synced`, and must keep the descriptor open until then."""
+        """Starts syncing a file. `owner` must keep the descriptor open until the pool calls `on_synced` with that
+        owner."""
         token = next(self._tokens)
         _native.start_sync(self._pool, descriptor, token)
         self._owners[token] = owner
@@ -62,7 +63,7 @@ class SyncPool(Generic[T]):
             await self._is_idle.wait()
 
     def close(self) -> None:
-        """Closes an idle pool. Its threads end when the last reference to it is dropped."""
+        """Closes an idle pool. The threads end when the last reference to the pool is dropped."""
         assert not self._owners
         self._loop.remove_reader(self._event)
 

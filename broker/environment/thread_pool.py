@@ -43,7 +43,7 @@ class ThreadPool:
         return future
 
     def close(self) -> None:
-        """Cancels the calls that have not started, and waits for the others."""
+        """Cancels the calls that have not started, and waits for the running calls."""
         self._is_closed = True
         self._stop_threads()
         for thread in self._threads:

@@ -1,4 +1,4 @@
-"""Time slicing and batching: splits long work so that it does not block the event loop or an executor lane."""
+"""Time slicing and batching: splits long work so that it does not block the event loop or an executor's task queue."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def portions(items: Iterable[T], size: int) -> Iterator[list[T]]:
 
 
 _began_s: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, float]] = WeakKeyDictionary()
-"""For each event loop, the time at which the first time slice of its current iteration began."""
+"""For each event loop, when time-sliced work first began in the loop's current iteration."""
 
 
 def slice_end_s(clock: Clock) -> float:

@@ -19,17 +19,18 @@ CHECK_INTERVAL_S: Final = 1.0
 """The longest time between two checks of a timeout queue.
 
 There is one queue for each timeout duration. Clients choose the durations, so there can be many queues. A queue is
-removed when a check finds it empty. Without regular checks, the empty queue of a very long timeout would stay in memory
-for that whole duration.
+removed when a check finds it empty. Without regular checks, an empty queue for one-hour timeouts could stay in memory
+for an hour.
 """
 RESOLUTION_S: Final = 0.0005
-"""How early a timeout may expire, because uvloop rounds timers to milliseconds."""
+"""A timeout may expire this much too early. The tolerance is needed because uvloop rounds timers to milliseconds."""
 DELAY_SHARE_MAX: Final = 0.1
 """How late a timeout may expire, as a fraction of its duration. Timeouts are delayed so that several can expire
 together."""
 GROUP_SIZE_MAX: Final = 32
-"""The maximum number of timeouts that are delayed so that they expire together. A larger group would save little more
-CPU time, and handling it would delay other requests."""
+"""The maximum number of timeouts that are delayed so that they expire together. Expiring more at once would save little
+extra CPU time, and would delay other requests.
+"""
 
 
 class Expiring(Protocol):
@@ -41,8 +42,8 @@ Deadlines: TypeAlias = dict[Expiring, float]
 
 class Timeouts:
     def __init__(self, loop: asyncio.AbstractEventLoop, delay_max_s: float = 0.0) -> None:
-        """Creates the timeout queues. A timeout may be delayed by up to `delay_max_s` to expire together with later
-        ones.
+        """Creates the timeout queues. A timeout may be delayed by up to `delay_max_s`, so that it expires together with
+        later timeouts.
         """
         self._loop = loop
         self._delay_max_s = delay_max_s

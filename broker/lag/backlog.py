@@ -1,8 +1,8 @@
-"""Decides whether the records of one group in one topic have waited too long. A pure state machine.
+"""Decides whether one group has left the records of one topic unread for too long. A pure state machine.
 
 The *lag limit* is how long an unread record may wait. A *watched* group is reported when its records wait longer. A
 group is watched if it has its own lag limit, or has consumed steadily for some time. This leaves out batch jobs and
-tests, which never consume steadily. A watched group need not have members, because a crashed consumer leaves none.
+tests, which never consume steadily. A watched group need not have members, because its consumers may have crashed.
 
 A partition is *stalled* if unread records have waited for the lag limit, and the committed offset has not moved in that
 time. It stays stalled until one of these things happens:
@@ -74,8 +74,8 @@ class BacklogTracker:
         """Checks the group's progress in one topic, after the offsets have been sampled. Returns the worst problem
         found, such as a stalled partition, or None.
 
-        `policy` has the lag limit that applies to this group. `thresholds` must always have the cluster-wide lag limit,
-        even if the group has its own.
+        `policy` has the lag limit that applies to this group. `thresholds` must have the cluster-wide lag limit, even
+        if the group has a limit of its own.
         """
         is_steady = self.state.is_steady or self._count_activity(positions.values(), thresholds, now_s)
         self._is_limit_raised |= policy.limit_s > self._limit_s
@@ -99,8 +99,8 @@ class BacklogTracker:
         """Returns whether the group has consumed for long enough to count as a continuously running consumer.
 
         This method keeps a running total of the group's active time. The group is active if it has members, or has
-        committed offsets since it was last seen active. Each call for an active group adds the time since the group was
-        last seen active. There are two exceptions:
+        committed offsets since it was last seen active. If the group is active, a call adds the time since it was last
+        seen active. There are two exceptions:
 
         - After a pause longer than the cluster-wide lag limit, the total is reset to 0.
         - Time spent catching up on old records is not added, because a batch job does that too.

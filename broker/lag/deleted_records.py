@@ -18,7 +18,8 @@ from typing import Final, NamedTuple
 import msgspec
 
 MARKERS_MAX: Final = 10
-"""Up to this many deleted, unread offsets are assumed to be transaction markers, and are not reported as lost.
+"""If at most this many unread offsets were deleted, they are assumed to be transaction markers, and are not reported as
+lost.
 
 Consumers never receive markers, so deleting a marker loses nothing. The assumption is dropped if a real record is known
 to be among the deleted offsets.
@@ -45,10 +46,10 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
     """
     is_lost_certain: bool = False
     pending: int = 0
-    """The number of deleted offsets that the group has not committed. They are not counted as lost yet, because the
-    group may have fetched them before the deletion."""
+    """The number of offsets that were deleted before the group's committed offset passed them. They are not counted as
+    lost yet, because the group may have fetched them before the deletion."""
     has_record: bool = False
-    """Whether a real record, not just transaction markers, is known to be among the deleted offsets in `pending`."""
+    """Whether the deleted offsets in `pending` are known to include a record that is not a transaction marker."""
     has_record_without_members: bool = False
     """Whether `pending` includes a real record that was deleted while the group had no members.
 
@@ -58,16 +59,17 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
     """Whether `pending` was already above 0 before the latest sample of the log start offset.
 
     The offsets in `pending` are reported as lost only after this confirmation by a second sample. A single sample can
-    mislead: Kafka Streams deletes records right after committing them, and the sample may see the deletion but not yet
-    the commit.
+    mislead: Kafka Streams deletes records right after committing their offsets, and the sample may see the deletion but
+    not yet the commit.
     """
     pending_to: int = 0
     settled_to: int = 0
-    """The offset below which deleted records are no longer counted as lost. Those deletions were already reported, or
-    happened while the group was not monitored.
+    """Deletions below this offset do not count as new losses. They were already reported, or happened while the group
+    was not monitored.
     """
     step: int = 0
-    """The consumer's pace: how many offsets the group's last commit advanced, not counting skipped offsets.
+    """The consumer's pace: how far the group's last commit advanced the committed offset. Offsets that were skipped
+    because of a deletion do not count.
 
     The value is 0 if the group is keeping up with the producers. JUMP_STEPS is then not applied to the next commit.
     """
@@ -76,7 +78,8 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
         """Records that the committed offset moved from `before` to `after`. If the commit skipped deleted offsets, they
         are added to `lost`.
 
-        `start` is the log start offset. It must have been read while the committed offset was still `before`.
+        `start` is the log start offset. The caller must have obtained this value while the committed offset was still
+        `before`.
         """
         deleted = start - max(before, self.settled_to)
         has_jumped = self.step > 0 and after >= start and deleted > JUMP_STEPS * self.step
@@ -115,8 +118,8 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
         self._settle(self.pending_to)
 
     def take(self, *, is_commit_overdue: bool, had_members: bool) -> Loss:
-        """Returns how many offsets were deleted before the group read them. Each lost offset is counted by only one
-        call.
+        """Returns how many offsets were deleted before the group read them. Later calls do not count the same offsets
+        again.
 
         The result's `is_certain` is False if a consumer may have fetched the records before their deletion.
         """

@@ -3,8 +3,8 @@
 When an offset expires, the group's lag in that partition disappears. Without this check, the stall would look resolved.
 
 The coordinator writes the same tombstone whether an offset expires or somebody deletes it. So this module checks when
-the offset disappeared. Before the offset's expiry time, that counts as a deletion. From then on, it counts as an
-expiry.
+the offset disappeared. An offset that disappeared before its expiry time counts as deleted. Any other counts as
+expired.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ class ExpiringOffsets:
 
     def take_expired(self, image: MetadataImage, now_ms: int) -> dict[str, int]:
         """Finds the topics in which the group's committed offsets have expired. Returns the group's last known lag in
-        each of these topics, or 1 if that lag was 0.
+        each of these topics. A lag of 0 is reported as 1.
 
         Each expiry is returned only once.
         """

@@ -1,4 +1,4 @@
-"""Reads the offsets, assignments and lag limits of groups from their coordinator.
+"""Reads groups' offsets, assignments and lag limits from the group coordinator.
 
 Some functions are generators. The coordinator's state may change while such a generator is paused.
 """
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 NO_COMMIT: Final = -1
 QUEUE_TIMEOUT_S: Final = 5.0
 MEMBERS_COMPARED: Final = 32
-"""The maximum number of a group's members whose subscriptions are compared, to find topics that only some members read.
+"""The maximum number of subscriptions to compare in one group. The comparison finds topics that only some members read.
 The limit bounds the cost of sampling the group's lag.
 """
 CONSOLE_GROUPS: Final = ("console-consumer-", "console-share-consumer")
@@ -125,9 +125,9 @@ def find_expected(
 
     These are all partitions of the subscribed topics, plus the partitions in `earlier`.
 
-    `earlier` lists the expected partitions that had no committed offset at the previous lag sample. The list is needed
-    because a group loses its subscriptions when its members crash. A partition in `earlier` is left out if the group no
-    longer exists, or has unsubscribed from the partition's topic.
+    `earlier` lists the expected partitions that had no committed offset at the previous lag sample. If the members
+    crash, the group loses its subscriptions, and only this list still names those partitions. A partition in `earlier`
+    is left out if the group no longer exists, or has unsubscribed from the partition's topic.
     """
     topics = image.topics.by_name
     for name in sorted(_read_subscriptions(shard, group_id)):

@@ -29,7 +29,8 @@ class EndOffsetHistory:
         self._known_from = 0
         """The partition's end offset at the oldest sample.
 
-        The history does not show when the records below this offset arrived. Their measured wait is only a lower bound.
+        The history does not show when the records below this offset arrived. So those records may have waited longer
+        than `measure_wait` reports.
         """
         self.start = 0
         """The log start offset."""
@@ -45,7 +46,9 @@ class EndOffsetHistory:
 
     @property
     def end(self) -> int | None:
-        """The partition's last stable offset at the latest sample; None if there is no current sample."""
+        """The partition's last stable offset at the latest sample; None if there is no sample, or if the last attempt
+        to take one failed.
+        """
         return self._ends[-1] if self._ends and not self.failures else None
 
     def sample(self, end: int, high_watermark: int, lowest_commit: int, now_s: float) -> bool:
@@ -103,7 +106,9 @@ class EndOffsetHistory:
         return NO_WAIT if index == len(self._ends) else Age(now_s - self._times[index], offset < self._known_from)
 
     def forget_before(self, offset: int) -> None:
-        """Drops the samples that are needed only for records below `offset`, which all groups have read."""
+        """Drops the samples that are needed only for records below `offset`. All groups have already read those
+        records.
+        """
         if (count := bisect_right(self._ends, offset) - 1) > 0:
             del self._ends[:count], self._times[:count]
             self._known_from = self._ends[0]

@@ -26,7 +26,7 @@ def sum_positions(positions: Collection[Position], partitions: int, now_s: float
     - The group has no committed offset in a partition. That partition's lag counts only the records that arrived after
       the lag monitor first saw the group.
     - Some partitions are missing from `positions`. For example, a group without members may have committed in only some
-      partitions. This case does not apply to a total lag of 0.
+      partitions. This case counts only if the total lag is above 0.
 
     If the group has members, the waiting time covers only the topics that those members still read.
     """

@@ -24,7 +24,7 @@ from broker.lag.position import Position
 
 
 def has_old_records(position: Position, limit_s: float) -> bool:
-    """Whether a partition's oldest unread record has waited at least half the lag limit.
+    """Whether a partition's oldest unread record has waited at least half the lag limit (`limit_s`).
 
     A commit counts as a member's progress only in such a partition. Otherwise a member that is stuck in one partition
     could seem to be catching up, just by reading new records in its healthy partitions.
@@ -33,13 +33,13 @@ def has_old_records(position: Position, limit_s: float) -> bool:
 
 
 def track_commits(positions: Collection[Position]) -> bool:
-    """Returns whether a member has just committed, and its total lag is now smaller than at its previous commit.
+    """Returns True if a member has just committed and now has less total lag than at its previous commit.
 
     `positions` are the member's partitions. Call this after each sample, because it also updates their `above_commit`.
 
-    This check complements `note_progress`, which compares the total lag with a recorded low. That comparison alone can
-    mislead. While no record has waited as long as the lag limit, each sample resets the recorded low to the current
-    total. So the recorded low can rise.
+    This check complements `note_progress`, which compares the total lag with an earlier low value (the *recorded low*).
+    That comparison alone can mislead. While no record has waited as long as the lag limit, each sample resets the
+    recorded low to the current total. So the recorded low can rise.
 
     For example, a slow member's total lag is 100 after a commit. The total then grows to 500, and the recorded low
     rises with it. The next commit reduces the total to 200. That is a new low, although the member is further behind

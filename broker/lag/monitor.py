@@ -1,7 +1,8 @@
-"""Samples the groups that this broker coordinates, and reports their lag in time and their backlogs.
+"""Samples the groups that this broker coordinates, and reports their backlogs and their lag, measured in time.
 
-It keeps one `Position` for each partition of a group. For each partition that any group reads, it also keeps one
-bounded history of end offsets. A partition with no new and no unread records costs only a few comparisons per sample.
+The monitor keeps one `Position` for each pair of group and partition. For each partition that any group reads, it also
+keeps one bounded history of end offsets. A partition with no new and no unread records costs only a few comparisons per
+sample.
 """
 
 from __future__ import annotations
@@ -52,8 +53,9 @@ if TYPE_CHECKING:
 PARTITIONS_AT_ONCE: Final = 500
 LOCAL_PARTITIONS_AT_ONCE: Final = 32
 SEARCHES_MAX: Final = 200
-"""The maximum number of partitions whose logs are searched for the next readable record in one sample. Other partitions
-wait for a later sample."""
+"""The maximum number of partitions in which one lag sample searches for the next readable record. Other partitions wait
+for a later sample.
+"""
 UNUSED_GROUP_INTERVALS: Final = 6
 """How often the lag monitor reads the offsets of unused groups: once in this many samples. A group is unused if it has
 neither members nor recent commits, and there can be thousands of such groups.

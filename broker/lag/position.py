@@ -19,7 +19,7 @@ KEEPING_UP_INTERVALS: Final = 4.5
 SEARCH_AFTER_INTERVALS: Final = 2.5
 TREND_INTERVALS: Final = 2.5
 FEW_OFFSETS: Final = 100
-"""The largest lag that may plausibly consist only of transaction markers and aborted records."""
+"""A lag of up to this many offsets may plausibly consist only of transaction markers and aborted records."""
 FAILURES_TOLERATED: Final = 3
 _RANKS: Final = {each: rank for rank, each in enumerate(Progress)}
 
@@ -34,7 +34,7 @@ class Move(NamedTuple):
     """The time between the committed offset's previous change and this change."""
     is_backwards: bool
     earlier_wait: Age | None
-    """How long the oldest unread record had waited when the pause (`pause_s`) began."""
+    """How long the oldest unread record had waited just after the committed offset's previous change."""
 
 
 class Position(msgspec.Struct, eq=False, gc=False):
@@ -46,8 +46,9 @@ class Position(msgspec.Struct, eq=False, gc=False):
     commit_s: float = -math.inf
     """When the lag monitor last saw a commit, even a commit that repeated the same offset."""
     commit_id: int | None = None
-    """The offset of the last commit's record in `__consumer_offsets`. It reveals a new commit even if the committed
-    offset is unchanged."""
+    """The offset at which the last commit is stored in `__consumer_offsets`. This value changes with every commit, even
+    if the committed offset is unchanged.
+    """
     had_members: bool = False
     has_members: bool = False
     """Whether any member of the group subscribes to the partition's topic."""
@@ -68,10 +69,9 @@ class Position(msgspec.Struct, eq=False, gc=False):
     members is counted.
     """
     last_stall_s: float = 0.0
-    """The duration of the group's previous stall.
+    """How long the group had been stalled when its committed offset last moved.
 
-    When the committed offset moves, `stalled_s` is saved here and then reset. A high value means that the group commits
-    rarely.
+    This is the value of `stalled_s` at that moment. A high value means that the group commits rarely.
     """
     wait_after_move: Age | None = None
     trend_s: float = -math.inf
@@ -87,9 +87,9 @@ class Position(msgspec.Struct, eq=False, gc=False):
     failed_searches: int = 0
     deleted: DeletedRecords = msgspec.field(default_factory=DeletedRecords)
     uncommitted_s: float = 0.0
-    """How long the group has left records uncommitted, without moving its committed offset.
+    """How long the committed offset has stood still while there were records for the group to read.
 
-    Records still count here after retention has deleted them. That is the difference from `idle_s`.
+    Unlike `idle_s`, this time keeps running after retention has deleted those records.
     """
     sampled_start: int = 0
     earlier_start: int = 0
@@ -120,10 +120,10 @@ class Position(msgspec.Struct, eq=False, gc=False):
     committed offset. The deletion of records does not reduce this value.
     """
     longest_wait_s: float = 0.0
-    """How long the oldest unread record had waited, ignoring the effect of a commit that the last sample found.
+    """How long the oldest unread record had waited at the last sample. If that sample found a new committed offset, the
+    value is the longer of the waits before and after the commit.
 
-    For example, a commit cuts the wait from 300 s in one sample to 5 s in the next sample. The value is then 300, the
-    longer of the two waits. If the last sample found no new committed offset, the value is simply that sample's wait.
+    For example, a commit cuts the wait from 300 s in one sample to 5 s in the next sample. The value is then 300.
     """
 
     # What that module concludes.
@@ -134,17 +134,18 @@ class Position(msgspec.Struct, eq=False, gc=False):
     total was lowest, and is 25 now. The value is then 15. It is negative if the partition's lag has shrunk.
     """
     above_commit: int = 0
-    """How much this partition's lag has grown since its consumer's last commit.
+    """How much this partition's lag has grown since the last commit by the partition's consumer.
 
     A commit in any of the consumer's partitions resets this value to 0, unless the commit only repeats an offset.
     """
     shrunk_s: float = -math.inf
-    """When this partition's consumer last reduced its total lag by committing old records.
+    """When this partition's consumer last reduced its total lag by committing records that had waited at least half the
+    lag limit.
 
     The total lag is the sum over all of the consumer's partitions. A reduction counts only if the new total is below
     both of these values:
 
-    - The recorded low of the total lag.
+    - The lowest total lag on record (see `above_low`).
     - The total lag at the consumer's previous commit.
 
     `track_commits` in member_backlog.py explains why the first comparison is not enough.
@@ -156,13 +157,13 @@ class Position(msgspec.Struct, eq=False, gc=False):
     The consumer's total lag is the sum over all its partitions. This field is True if both hold:
 
     - The total lag reached a new low less than `limit_s` ago. `limit_s` is the group's lag limit.
-    - This partition's committed offset has not moved at that time or since.
+    - This partition's committed offset last moved before that low was reached.
     """
 
     @property
     def next_offset(self) -> int:
-        """The first unread offset that may hold a record for the consumer. It skips deleted offsets and known
-        transaction markers.
+        """The first unread offset that may hold a record for the consumer. Deleted offsets and known transaction
+        markers do not count.
         """
         return max(self.committed, self.skipped_to, self.history.start)
 
@@ -200,7 +201,7 @@ class Position(msgspec.Struct, eq=False, gc=False):
         self.commit_id = commit_id
 
     def sample(self, committed: int, now_s: float, thresholds: Thresholds) -> None:
-        """Updates the position with the group's current committed offset.
+        """Updates this object, given the group's current committed offset in the partition.
 
         Call this once per sampling interval, after the partition's end offset has been sampled.
         """
@@ -299,8 +300,8 @@ class Position(msgspec.Struct, eq=False, gc=False):
         self.wait_after_move = self.history.measure_wait(self.next_offset, now_s)
 
     def take_lost(self, limit_s: float, *, is_reported: bool = False) -> Loss:
-        """Returns how many offsets were deleted before the group read them. Each lost offset is counted by only one
-        call.
+        """Returns how many offsets were deleted before the group read them. Offsets that an earlier call has returned
+        are not counted again.
 
         The result's `is_certain` is False if a consumer may have fetched the records before their deletion. Call this
         method after `sample`.
@@ -377,7 +378,10 @@ class Position(msgspec.Struct, eq=False, gc=False):
 
 
 def summarize(group: str, partitions: Mapping[str, TimeLag]) -> GroupLag:
-    """Combines the lags of a group's partitions into its total, ignoring topics that the members no longer read."""
+    """Combines the lags of a group's partitions into one lag for the group.
+
+    Topics that the members no longer read are ignored.
+    """
     read = {name: each for name, each in partitions.items() if each.progress is not Progress.NO_MEMBERS} or partitions
     progress = max((each.progress for each in read.values()), key=_RANKS.__getitem__)
     alike = [name for name, each in read.items() if each.progress is progress]

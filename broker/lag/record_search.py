@@ -38,8 +38,8 @@ class RecordSearch:
     async def find(self, image: MetadataImage, partition: TopicPartition, offsets: range) -> tuple[int, bool] | None:
         """Looks for the first readable record in `offsets`.
 
-        Returns a pair: the offset that the search reached, and whether a record is at that offset. Returns None if the
-        log could not be read.
+        Returns (the record's offset, True) if a record was found, and otherwise (the offset that the search reached,
+        False). Returns None if the log could not be read.
         """
         offset = offsets.start
         for size in READ_BYTES:

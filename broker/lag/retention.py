@@ -27,7 +27,8 @@ class RetentionUsage:
         self._configs: dict[frozenset[tuple[str, str]], LogConfig] = {}
 
     def measure(self, partition: TopicPartition, offset: int, waited_s: float) -> float:
-        """Returns how close the unread record at `offset` is to deletion by retention, where 1.0 means that it is due.
+        """Returns how close the unread record at `offset` is to deletion by retention. At 1.0, the record is due for
+        deletion.
 
         The result is the larger of two fractions: the record's waiting time divided by retention.ms, and the estimated
         size of the log from `offset` on divided by retention.bytes.

@@ -1,4 +1,4 @@
-"""The sampled state of one group: its position in each partition, and the worst backlog of its topics."""
+"""The lag monitor's state for one group: the group's progress in each partition, and its worst backlog in any topic."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ class SampledGroup:
         }
 
     def find_uncommitted(self, stored: WatchedGroup) -> dict[str, dict[int, int]]:
-        """Returns the offset from which to measure the lag in each partition where the group has not committed.
+        """For each partition where the group has no committed offset, returns the offset from which to measure the lag.
 
         The result is keyed by topic and then by partition number.
         """

@@ -14,7 +14,8 @@ import msgspec
 from protocol.extensions.group_lag import Progress
 
 OVERDUE_FACTOR: Final = 1.5
-"""How much longer than expected to wait for a group's lag to reach a new peak or a new low. With a factor of 1.5:
+"""How long to wait for a group's lag to reach a new peak or a new low, as a multiple of the expected time. With a
+factor of 1.5:
 
 - A new peak is expected after the usual time between peaks. If that time is 60 s, the lag counts as no longer growing
   after 90 s without a new peak.

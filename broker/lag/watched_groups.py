@@ -1,4 +1,4 @@
-"""Persists which groups consume steadily and which are stalled, across restarts and coordinator changes.
+"""Remembers which groups consume steadily and which are stalled. This state survives restarts and coordinator changes.
 
 Each broker keeps this state in a file, and each coordinator sends the state of its own groups to the other brokers. The
 state changes only when a group starts to count as a steady consumer, stalls, resumes or is deleted. The state has at
@@ -37,9 +37,10 @@ class WatchedGroupStore:
         self._saved: WatchedShards = {}
         self._has_failed = False
         self._copies: dict[int, tuple[int, WatchedShards]] = {}
-        """Remembers which group state this broker has already sent to the other brokers, to avoid sending it again.
+        """The groups' monitoring state that this broker has sent to each other broker, so that the same state is not
+        sent twice.
 
-        Maps a broker id to (that broker's epoch, the state that it has acknowledged).
+        Maps a broker id to (that broker's epoch, the state that the broker has acknowledged).
         """
         self.is_loaded = False
 
@@ -63,8 +64,9 @@ class WatchedGroupStore:
         `shards` has the groups of each shard (`__consumer_offsets` partition). Normally the received groups replace all
         stored groups of their shard.
 
-        `own` lists the shards that this broker coordinates. In these shards, the stored groups stay unchanged, and only
-        unknown groups are added. Another coordinator may have recorded those groups while this broker was down.
+        `own` lists the shards that this broker coordinates. In these shards, the stored groups stay unchanged. But a
+        group that this broker does not know is added, because another coordinator may have recorded it while this
+        broker was down.
         """
         for shard, groups in shards.items():
             self._replace(shard, groups | self._shards.get(shard, {}) if shard in own else groups)

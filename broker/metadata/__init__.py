@@ -2,7 +2,8 @@
 
     committed batch -> loader.py -> delta.py -> image.py -> publishers, in one fixed order (publishers.py)
 
-Every node keeps the same image. The active controller bases its decisions on a speculative image. That image also
-includes the controller's appended but uncommitted records. A snapshot is also applied as a delta. Such a delta removes
-everything that is missing from the snapshot. A single node runs the same code with a quorum of one.
+Every node keeps the same image. The active controller bases its decisions on a speculative image. That image includes
+the controller's appended but uncommitted records too. A snapshot is applied as a delta, just like a batch. The
+snapshot's delta removes everything that is missing from the snapshot. A single node runs the same code with a quorum of
+one.
 """

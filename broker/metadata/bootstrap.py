@@ -1,4 +1,5 @@
-"""Reads and writes the bootstrap records: the first records of a metadata log, which are chosen at formatting.
+"""Reads and writes the bootstrap records: the first records of a metadata log. They are chosen when the node is
+formatted.
 
 The first active controller of a cluster appends these records to the log. Until then, they are stored in a file that
 has the snapshot format. In that file, the offsets begin at 0 and the epoch is 0:
@@ -10,7 +11,7 @@ Which file that is depends on the metadata.version:
 - From 4.4 on, the bootstrap records are in the first snapshot of the metadata log, together with the list of voters.
 - Before 4.4, they are in bootstrap.checkpoint in every log directory. The first snapshot then has only the voters.
 
-A directory with neither file was formatted before these files existed, and is bootstrapped with the newest
+A directory without bootstrap records was formatted before Kafka introduced them. It is bootstrapped with the newest
 metadata.version. Counterpart: BootstrapMetadata (KIP-778, KIP-1170).
 """
 
@@ -48,8 +49,8 @@ class BootstrapMetadata(NamedTuple):
 
     @classmethod
     def of_levels(cls, levels: Mapping[str, int], source: str) -> BootstrapMetadata:
-        """Returns the bootstrap records that set these feature levels. metadata.version comes first, as every reader
-        expects. Features at level 0 get no record.
+        """Returns the bootstrap records that set these feature levels. The record for metadata.version comes first,
+        because readers expect it there. Features at level 0 get no record.
         """
         names = [METADATA_VERSION, *sorted(name for name in levels if name not in (METADATA_VERSION, KRAFT_VERSION))]
         records = [(FeatureLevelRecord(name=name, feature_level=levels[name]), 0) for name in names if levels[name] > 0]

@@ -10,7 +10,7 @@ from broker.metadata.registrations import BrokerRegistration
 def list_hosts(brokers: Iterable[BrokerRegistration], listener_name: str) -> dict[int, str]:
     """Returns each broker's host on the inter-broker listener, by broker id.
 
-    A dedicated controller may not know that listener's name. In that case, each value lists the hosts from all of the
+    A dedicated controller may not know that listener's name. In that case, each broker id maps to the hosts of all that
     broker's listeners, separated by commas.
     """
     return {

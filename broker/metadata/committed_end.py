@@ -8,8 +8,8 @@ records may be committed too. The bound has two uses:
   (`raft/committed_records.py`).
 
 The file is in the log's folder, so it is removed together with the log. It is overwritten in place, and synced when the
-log is closed. In a cluster, it is also synced in the background after each metadata change, because a disk snapshot may
-lack unsynced writes.
+log is closed. In a cluster, it is also synced in the background after each metadata change, because the node may later
+be restored from a disk snapshot, which may lack unsynced writes.
 
 A power failure is harmless. It leaves either an older bound, which is still true, or a wrong checksum, which counts as
 no bound.
@@ -66,9 +66,9 @@ def _encode(end: OffsetAndEpoch) -> bytes:
 
 
 class CommittedEndFile:
-    """Writes the file with the lower bound of the committed metadata offset.
+    """Writes the file that stores how much of the metadata log is known to be committed.
 
-    Write errors are only logged. That is safe, because the older bound that stays in the file is still correct. The
+    Write errors are only logged. That is safe, because the older offset that stays in the file is still correct. The
     metadata log itself reports a failing disk.
     """
 

@@ -1,4 +1,4 @@
-"""Decides which values of stored settings may appear in a log."""
+"""Decides which settings in the cluster metadata may have their values shown in log messages."""
 
 from __future__ import annotations
 

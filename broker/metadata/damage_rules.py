@@ -3,8 +3,8 @@ the decision.
 
 - A write of the last, unsynced records was interrupted: ordinary recovery truncates the log there.
 - A snapshot is damaged, but its records are still in the log: the snapshot is moved out of the way.
-- Committed records are missing at the end, and there are other voters: the rest of the log stays. The node saves the
-  log's former end offset, and fetches the missing records again.
+- Committed records are missing at the end, and there are other voters: the existing records are kept. The node saves
+  the log's former end offset, and fetches the missing records again.
 - Any other damage, and there are other voters: the whole log is moved out of the way. The node saves the log's former
   end offset, and fetches the whole log again.
 - Any other damage on the only voter: the node does not start.
@@ -35,11 +35,11 @@ power failure does not explain the damage.
 
 
 class Damage(Enum):
-    """The kind of damage that is found after the metadata log's last intact record."""
+    """The kind of damage that is found where the metadata log first stops being intact."""
 
     NONE = auto()
     UNWRITTEN = auto()
-    """The file has zeros or ends early. A power failure can cause both."""
+    """The file has zeros in place of data, or is cut short. A power failure can cause either."""
     CORRUPT = auto()
     UNREADABLE = auto()
 
@@ -97,7 +97,7 @@ class Decision(NamedTuple):
     action: Action
     removes_bound: bool = False
     lost_ends: tuple[OffsetAndEpoch, ...] = ()
-    """The end offsets (with their epochs) that the metadata log is known to have reached before it lost records."""
+    """If the metadata log has lost records: the end offsets that it is known to have reached, each with its epoch."""
 
 
 def decide_repair(facts: DamageFacts) -> Decision:

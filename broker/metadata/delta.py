@@ -9,7 +9,7 @@ snapshot lacks.
 
 A record that cannot be replayed raises ValueError, which is fatal: this node no longer understands the log.
 
-Markers of metadata transactions do not come here; the loader takes them out.
+The delta never sees the markers of metadata transactions, because the metadata loader filters them out.
 
 Counterpart: MetadataDelta and the deltas of its parts.
 """
@@ -113,7 +113,7 @@ class MetadataDelta:
         replay(self, record)
 
     def finish_snapshot(self) -> None:
-        """Removes everything from the image that the replayed snapshot did not contain."""
+        """Marks for removal everything that the old image has but the replayed snapshot lacks."""
         # Producer ids need no removal: once any id has been allocated, every snapshot has a record for them.
         self.features().changes.finish_snapshot()
         self.cluster().brokers.finish_snapshot()

@@ -1,4 +1,5 @@
-"""The effective configuration: the node's file, overridden by dynamic cluster-wide and per-broker settings.
+"""The effective configuration: the node's configuration file, overridden by dynamic cluster-wide and per-broker
+settings.
 
 The file and the two kinds of dynamic settings are called layers. `DynamicConfig` receives each new metadata image, and
 updates the layers if a dynamic setting has changed. After an update, the callbacks from `add_listener` run in the order
@@ -36,15 +37,15 @@ CheckStores = Callable[[NodeConfig], Awaitable[None]]
 class DynamicConfig:
     def __init__(self, static: NodeConfig, check_stores: CheckStores | None = None) -> None:
         """Starts from the node's static configuration. `check_stores` raises ConfigError if this node cannot use the
-        keys and certificates of a configuration.
+        TLS keys and certificates that a configuration names.
         """
         self._check_stores = check_stores
         self.layers = ConfigLayers(static)
         self.safeguards = Safeguards()
         """The node's list of active safeguards, such as paused retention (`broker/environment/safeguards.py`).
 
-        The list is created here because this class is the first at startup that can activate a safeguard. It does so
-        when a dynamic setting is unusable.
+        The list is created here because, during startup, this class is the first that can activate a safeguard. It
+        activates one when a dynamic setting is unusable.
         """
         self._own = ConfigResource(ResourceType.BROKER, str(static.node_id))
         self._listeners: list[Listener] = []
@@ -64,7 +65,7 @@ class DynamicConfig:
         self._listeners.append(listener)
 
     async def check_stores(self, config: NodeConfig) -> None:
-        """Raises ConfigError if a configuration names keys or certificates that cannot be used."""
+        """Raises ConfigError if a configuration names TLS keys or certificates that cannot be used."""
         if self._check_stores is not None:
             await self._check_stores(config)
 
@@ -153,8 +154,8 @@ class DynamicConfig:
         self._warned_min_isr = said
 
     def _warn_of_unknown(self, names: set[str]) -> None:
-        """Warns once of each unknown key in the dynamic configuration. Such keys are accepted, because a plug-in may
-        read them.
+        """Logs one warning for each unknown key in the dynamic configuration. Such keys are accepted, because a plug-in
+        may read them.
         """
         for name in sorted(names - self._unknown):
             similar = similar_key(name)

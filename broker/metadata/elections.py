@@ -1,5 +1,5 @@
-"""A metadata publisher that counts unclean elections, and the ISR shrinks and expansions of the partitions that this
-broker leads.
+"""A metadata publisher that counts the cluster's unclean elections. It also counts ISR shrinks and expansions, but only
+in the partitions that this broker leads.
 
 Counterpart: ControllerMetadataMetricsPublisher, the ISR meters of ReplicaManager.
 """

@@ -15,7 +15,8 @@ from storage.damage.batch_chain import BatchChain
 from storage.files import Files, ReadableFiles
 
 EPOCH_GAP: Final = 10_000
-"""How much `barnabas keep-history` adds to the Raft epoch and the partitions' leader epochs in the chosen metadata.
+"""How much `barnabas keep-history` adds to the Raft epoch and the partitions' leader epochs. It raises these epochs in
+the metadata that the operator has chosen to keep.
 
 The new leader epochs must be above all epochs in the partitions' logs. Each node checks this at its next start.
 
@@ -28,13 +29,13 @@ class HistoryChoice(msgspec.Struct, frozen=True):
     """The operator's choice of which node's metadata to keep, after the nodes' metadata logs have diverged.
     `barnabas keep-history` writes the choice to a file on the node.
 
-    The node's next start moves the rejected logs out of the way, and then deletes the file.
+    At its next start, the node moves aside the logs that were not chosen, and then deletes the file.
     """
 
     choices_min: int
     """The lowest choice count that this node accepts in the cluster's metadata.
 
-    The choice count says how often `barnabas keep-history` has chosen this metadata
+    The choice count says how many times `barnabas keep-history` has chosen this metadata
     (`protocol/extensions/histories.py`). The operator must run the command on every node, but only the run on the
     chosen node raises the count. So a count below `choices_min` shows that the operator has skipped the chosen node.
     This node then refuses to start.
@@ -48,8 +49,8 @@ class HistoryChoice(msgspec.Struct, frozen=True):
     """The id of the node whose metadata the operator has chosen to keep. No quorum leader is elected until the chosen
     node takes part. The value is None on the chosen node itself."""
     awaited_addresses: dict[str, tuple[str, int]] = {}
-    """The known controller addresses of the node whose metadata the operator has chosen to keep. Maps a listener name
-    to a (host, port)."""
+    """The known controller addresses of the node `awaited_id`, whose metadata the operator has chosen to keep. Maps a
+    listener name to (host, port)."""
 
 
 def read_choice(files: ReadableFiles, log_dir: str) -> HistoryChoice | None:
@@ -80,9 +81,9 @@ def find_kept_batch(files: ReadableFiles, log_dir: str, offset: int) -> tuple[in
     """Returns the (epoch, timestamp) of the batch at `offset` in a saved copy of the metadata log, or None if there is
     no such batch. `barnabas keep-history` saves the copy when the operator chooses to keep that log.
 
-    A broker uses this to check the origin of a backup point that was written before `keep-history` ran. Each backup
-    point has the offset, epoch and timestamp of one metadata batch. If the saved copy has that batch, the point was
-    made from the metadata that the operator has kept.
+    Each backup point (a point in time that can be restored) has the offset, epoch and timestamp of one metadata batch.
+    A broker uses this function to check a point that was written before `keep-history` ran. If the saved copy has the
+    point's batch, the point was made from the metadata that the operator has kept.
     """
     path = f"{log_dir}/{KEPT_METADATA}"
     if files.exists(path):

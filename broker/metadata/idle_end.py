@@ -2,8 +2,9 @@
 
 Suppose that a cluster is restored from snapshots of its nodes' disks. The snapshots were taken at slightly different
 times, and even an idle quorum keeps committing NoOpRecords. So a follower may have committed records that the new
-leader lacks. Normally that means that their logs have diverged, and the follower stops (`raft/committed_records.py`).
-But if these records change nothing, the follower may simply drop them.
+leader lacks. Normally that means that the two nodes' logs have diverged, and the follower stops
+(`raft/committed_records.py`). But if the follower's extra records change no metadata, the follower may simply drop
+them.
 """
 
 from __future__ import annotations

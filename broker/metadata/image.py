@@ -1,8 +1,8 @@
 """The metadata image: the state of the committed metadata log as one immutable value.
 
 Applying a delta produces a new image, and leaves the old one unchanged. So an image is a consistent view for as long as
-it is held. Only the dictionaries that contain a change are copied; the two images share all other parts, topics and
-registrations.
+it is held. Only the dictionaries that contain a change are copied; the two images share everything else, including
+unchanged topics and registrations.
 
 A snapshot is an image written as records (image_records.py), from which an equal image can be rebuilt.
 
@@ -41,7 +41,7 @@ class ResourceType:
 
 
 class ConfigResource(NamedTuple):
-    """A resource that has a configuration. `name` is empty for the default of all brokers."""
+    """A resource that has a configuration. `name` is empty for the cluster-wide broker defaults."""
 
     type: int
     name: str
@@ -127,7 +127,7 @@ class TopicsImage(msgspec.Struct, frozen=True):
 
     def first_leader_epoch(self, name: str) -> int:
         """Returns the initial leader epoch for a new partition of the topic `name`. This is normally 0. If a topic with
-        that name was deleted, it is above all epochs of the deleted topic.
+        that name was deleted, the result is above all epochs of the deleted topic.
 
         Running clients remember leader epochs by topic name, even if the topic is deleted and recreated. In Apache
         Kafka, the new topic starts at epoch 0 again, and librdkafka then ignores its metadata as outdated. A higher

@@ -1,9 +1,9 @@
 """Converts a metadata image to records. The records have two uses: writing a snapshot, and building the first delta for
 a new metadata publisher.
 
-Records have the versions that belong to the image's own metadata.version. The record that sets metadata.version comes
+The image's own metadata.version determines the version of each record. The record that sets metadata.version comes
 first, because a reader may need it to decode the others. `image_records` is a generator, because a snapshot of many
-topics is written in slices.
+topics is written a little at a time.
 
 Counterpart: the write methods of MetadataImage's parts.
 """

@@ -61,7 +61,7 @@ class CommittedBatch(Protocol):
 
 
 class LoadedSnapshot(Protocol):
-    """A metadata snapshot, as Raft delivers it. The offset in its id is that of the first record after the snapshot."""
+    """A metadata snapshot, as Raft delivers it. `snapshot_id` has the offset of the first record after the snapshot."""
 
     @property
     def snapshot_id(self) -> OffsetAndEpoch: ...
@@ -114,8 +114,8 @@ class MetadataLoader:
 
     @property
     def image(self) -> MetadataImage:
-        """The metadata image with all records replayed so far, except those of an open metadata transaction. At
-        startup, this image is ahead of what the publishers have seen.
+        """The current metadata image. It includes every replayed record, unless the record is in an open metadata
+        transaction. At startup, this image is ahead of what the publishers have seen.
         """
         if self._position == self._image.provenance:
             return self._image
@@ -202,7 +202,9 @@ class MetadataLoader:
             self._task.cancel()
 
     def _work(self) -> None:
-        """Replays and publishes the queued batches. Work that exceeds one time slice continues in a task."""
+        """Replays and publishes the queued batches. If that takes more than one time slice, an asyncio task does the
+        rest.
+        """
         if self._is_working or self._is_closed:
             return
         self._is_working = True
@@ -300,7 +302,8 @@ class MetadataLoader:
     def _replay_snapshot(self, snapshot: LoadedSnapshot) -> Iterator[Step]:
         """Replays a snapshot.
 
-        A snapshot has the complete metadata, so any earlier changes that are not published yet are dropped.
+        A snapshot has the complete metadata, so the loader drops any changes that it has replayed but not yet
+        published.
         """
         self._delta = MetadataDelta(self._image, self._is_known_config)
         self._transaction = self._transaction_offset = None
@@ -355,8 +358,7 @@ class MetadataLoader:
         return self._delta.features_delta is not None  # The bootstrap records have been replayed.
 
     def _initialize(self) -> Iterator[Step]:
-        """Passes the complete metadata image to publishers that were installed late, after the first image had been
-        published."""
+        """Passes the complete metadata image to publishers that were installed too late to get the first image."""
         delta = MetadataDelta(EMPTY_IMAGE, self._is_known_config)
         for record, _ in image_records(self._image):
             delta.replay(record)

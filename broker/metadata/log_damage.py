@@ -5,7 +5,8 @@ This module reads the files, lets `damage_rules.py` decide what to do, and only 
 Damage can make a voter lose records that it had acknowledged. The leader may have committed these records because of
 that acknowledgement. If the voter then voted with its shortened log, it could help elect a leader that lacks committed
 records. So the voter follows two rules until it has fetched the records again. It does not stand for election, and it
-votes as if its log were as long as before. Apache Kafka truncates the log at the damage, and votes at once.
+votes as if its log were as long as before. Apache Kafka truncates the log at the damage, and votes with the shortened
+log right away.
 """
 
 from __future__ import annotations
@@ -43,7 +44,7 @@ from storage.leftovers import base_offsets_of, segment_files
 logger = logging.getLogger(__name__)
 
 _UNWRITTEN: Final = bytes(24)
-"""A run of zeros that is long enough to be taken for an unwritten disk block. Such blocks read as zeros."""
+"""The shortest run of zeros that counts as a sign of an unwritten disk block. Such blocks read as zeros."""
 
 
 def read_intact_snapshot(files: Files, directory: str, snapshot_id: OffsetAndEpoch) -> list[ControlRecord] | None:
@@ -59,12 +60,12 @@ def set_damage_aside(
     files: Files, log_dir: str, node_id: int, *, has_other_voters: bool, names_other_controllers: bool
 ) -> OffsetAndEpoch | None:
     """Checks the metadata log at startup, and moves damaged files out of the way. Raises CorruptLogError if no other
-    controller has the damaged records.
+    controller can supply the damaged records.
 
     If the log has lost records, returns the end offset and epoch that the log had before the loss. The loss may have
     been found at an earlier start. Returns None if no records are lost.
 
-    Two flags tell whether other controllers may have the damaged records:
+    Two flags tell whether other controllers may have intact copies of those records:
 
     - `has_other_voters`: the configuration proves that other voters exist. Either it lists several voters, or this node
       is not a controller.
@@ -97,7 +98,7 @@ def is_no_op(batch: RecordBatch) -> bool:
 
 
 class _IntactBatches(NamedTuple):
-    """A summary of the intact batches before and after the first damage in the metadata log."""
+    """A summary of the metadata log's intact batches, on both sides of the first damaged place."""
 
     epoch_before: int
     later: LaterBatches | None
@@ -166,7 +167,7 @@ class _MetadataFiles:
     ) -> DamageFacts | None:
         """Collects the facts about damage that `decide_repair` needs.
 
-        Returns None early if nothing is damaged. That saves an ordinary start from reading the log a second time.
+        Returns None early if nothing is damaged. An ordinary start then does not read the log a second time.
         """
         start = snapshots.intact
         end = self._find_intact_end(needed, start.offset)

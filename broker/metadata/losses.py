@@ -32,8 +32,8 @@ logger = logging.getLogger(__name__)
 RECENT_MS: Final = 86_400_000
 """How long a partition's data loss counts as recent.
 
-During this time, group coordinators check offset commits, because a consumer may still commit a position from before
-the loss.
+During this time, a consumer may still commit a position from before the loss. So group coordinators move a newly
+committed offset back if it points to lost records.
 
 The same duration applies to the node's report of corrections, such as rewound offsets. The report is cleared once the
 newest correction is this old.
@@ -112,7 +112,7 @@ class Losses:
     def report(self, adjustment: Adjustment, example: str | None) -> None:
         """Counts a correction that was made after a data loss, such as an offset that was moved back.
 
-        The counts appear in the log and in `doctor`, with the first few examples of each kind.
+        The counts appear in the node's log output and in `doctor`, with the first few examples of each kind.
         """
         now_s = self._clock.monotonic()
         if now_s >= self._until_s:

@@ -1,6 +1,6 @@
-"""Tracks the highest number of out-of-sync replicas between two samples of the console's time series.
+"""Tracks the peak number of out-of-sync replicas since the last sample. The console shows the peaks as a time series.
 
-This is a metadata publisher, which sees every change. So it also notices an outage that begins and ends between the
+As a metadata publisher, the tracker sees every change. So it also notices an outage that begins and ends between two
 samples.
 """
 

@@ -1,8 +1,8 @@
 """The metadata of one partition. It is an immutable value; merging a PartitionChangeRecord makes a new one.
 
 Invariants: `directories` has one entry for each of `replicas`, in the same order. `leader_epoch` grows by one with
-every change of the leader, and `partition_epoch` with every change at all, so neither ever goes back. ISR and ELR are
-disjoint.
+every change of the leader, and `partition_epoch` with every change of any kind, so neither ever decreases. ISR and ELR
+are disjoint.
 
 Counterpart: PartitionRegistration, Replicas, LeaderConstants, LeaderRecoveryState (KIP-631, KIP-858, KIP-966).
 """
@@ -145,8 +145,9 @@ class PartitionRegistration(msgspec.Struct, frozen=True, kw_only=True, gc=False)
         return len(set(self.replicas) - set(self.removing_replicas))
 
     def directory(self, broker_id: int) -> Uuid | None:
-        """Returns the id of the log directory with the broker's replica, or None if the broker has no replica of this
-        partition."""
+        """Returns the id of the log directory that holds the broker's replica, or None if the broker has no replica of
+        this partition.
+        """
         return self.directories[self.replicas.index(broker_id)] if broker_id in self.replicas else None
 
 

@@ -49,9 +49,8 @@ publisher returned a coroutine object instead, that coroutine would then never b
 
 
 CHANGES_AT_ONCE: Final = 500
-"""How many metadata changes of one kind a publisher applies per event loop iteration. A snapshot may bring a hundred
-thousand changes.
-"""
+"""The maximum number of metadata changes of one kind that a publisher applies immediately. Larger numbers are applied
+in time slices. A metadata snapshot may contain a hundred thousand changes."""
 
 
 def work_on_changes(steps: Generator[None, None, None], count: int, clock: Clock) -> LongWork | None:
@@ -71,7 +70,7 @@ class Publisher(Protocol):
         """Receives the new metadata `image`, and the `delta` since the previous call.
 
         A publisher with much to do may return that work as an async function. The loader awaits it before calling the
-        later publishers.
+        next publisher.
         """
         ...
 

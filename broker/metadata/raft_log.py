@@ -1,5 +1,5 @@
-"""The metadata log on disk: a log of `storage/` with snapshot files beside it. It implements Raft's log interface
-(`raft/log.py`).
+"""The metadata log on disk: an ordinary log (see `storage/`) with snapshot files beside it. It implements Raft's log
+interface (`raft/log.py`).
 
     __cluster_metadata-0/
       00000000000000000000.log .index .timeindex     segments, as in any partition
@@ -153,10 +153,10 @@ class KafkaMetadataLog:
         return opened
 
     def _load_committed_offset(self) -> None:
-        """Loads the stored lower bound of the committed offset.
+        """Loads the offset up to which the log is known to be committed (`committed_end.py`).
 
-        The bound is stored together with the epoch of the record just before it. If the log no longer has that record
-        with that epoch, the bound is ignored. That happens if Apache Kafka or an old release has truncated the log.
+        The offset is stored together with the epoch of the record just before it. If the log no longer has that record
+        with that epoch, the offset is ignored. That happens if Apache Kafka or an old release has truncated the log.
         """
         offset, epoch = read_committed_end(self._log.files, self.directory)
         if offset <= self.end_offset and self.epoch_at(offset - 1) == epoch:
@@ -165,8 +165,8 @@ class KafkaMetadataLog:
     def _start_at_snapshot_beyond_end(self) -> None:
         """Makes the log start at the newest snapshot, if that snapshot is beyond the log's end.
 
-        That happens if the process crashed after it had fetched the snapshot from the leader, but before it had
-        truncated the log.
+        That is the case if the process fetched the snapshot from the leader, and then crashed before truncating the
+        log.
         """
         latest = self.latest_snapshot_id
         epoch = max(self._log.leader_epochs.latest, 0)
@@ -460,8 +460,8 @@ def recovery_point(files: ReadableFiles, directory: str, snapshots: Sequence[Off
 class MetadataRange:
     """A range of the metadata log, which is read later by calling `read`.
 
-    If the segment's index is in memory, the constructor already finds the range's position in the file. Otherwise
-    `read` looks up the position, and may block on the disk to do so.
+    If the segment's index is in memory, the constructor finds the range's position in the file. Otherwise `read` looks
+    up the position, and may block on the disk to do so.
     """
 
     def __init__(self, log: Log, start_offset: int, max_bytes: int, end_offset: int) -> None:

@@ -1,8 +1,9 @@
-"""The registrations of brokers and controllers. Both are immutable values, made from records and written as records.
+"""The registrations of brokers and controllers. They are immutable, and convert to and from metadata records.
 
 A broker is *fenced* until it has caught up with its own registration: a fenced broker leads nothing and joins no ISR.
-Its *epoch* is the log offset at which this incarnation registered, so epochs only grow. `cordoned_directories` are the
-directories that take no new replicas (KIP-1066). The field is None until the broker has caught up and reported them.
+Its *epoch* is the log offset at which the broker's current process registered, so epochs only grow.
+`cordoned_directories` are the directories that take no new replicas (KIP-1066). The field is None until the broker has
+caught up and reported them.
 
 Counterpart: BrokerRegistration, ControllerRegistration, DirectoryId (KIP-631, KIP-858, KIP-919).
 """
@@ -58,7 +59,7 @@ class BrokerRegistration(msgspec.Struct, frozen=True, kw_only=True):
     directories: tuple[Uuid, ...]
     cordoned_directories: tuple[Uuid, ...] | None
     replaced_directories: tuple[Uuid, ...] = ()
-    """The ids of the log directories that this broker id had before its machine or disk was replaced
+    """The ids of this broker's former log directories, from before its machine or disk was replaced
     (broker/controller/replaced_brokers.py)."""
 
     @classmethod
@@ -110,9 +111,7 @@ class BrokerRegistration(msgspec.Struct, frozen=True, kw_only=True):
         return record, metadata_version.register_broker_record_version
 
     def has_replaced(self, directories: Collection[Uuid]) -> bool:
-        """Whether `directories` belong to an earlier machine that had this broker id, and that has since been
-        replaced.
-        """
+        """Whether `directories` belong to a replaced machine that used to have this broker id."""
         given = set(directories)
         return given.isdisjoint(self.directories) and not given.isdisjoint(self.replaced_directories)
 
@@ -125,7 +124,7 @@ class BrokerRegistration(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_active(self) -> bool:
-        """Whether the broker may lead partitions and be in their ISR."""
+        """Whether the broker may lead partitions and be in a partition's ISR."""
         return not self.fenced and not self.in_controlled_shutdown
 
     @property
@@ -141,8 +140,7 @@ class BrokerRegistration(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def has_log_recovery(self) -> bool:
         """Whether the broker reports its log end offsets after a crash, so that the controller can elect the longest
-        log. Apache Kafka and older Barnabas releases do not.
-        """
+        log. False for Apache Kafka and older Barnabas releases."""
         return LOG_RECOVERY_FEATURE in self.supported_features
 
     def has_online_directory(self, directory: Uuid) -> bool:

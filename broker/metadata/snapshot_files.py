@@ -1,4 +1,4 @@
-"""The files of snapshots beside the metadata log: how they are found, written and read."""
+"""Finds, writes and reads the snapshot files in the metadata log's directory."""
 
 from __future__ import annotations
 

@@ -2,9 +2,9 @@
 
 `SnapshotGenerator` is a metadata publisher, so it sees each new metadata image. A snapshot is due when enough bytes of
 the log have been replayed since the last snapshot, or enough time has passed. The generator then writes the image that
-was just published, in time slices. A snapshot must end at a batch boundary, so an image whose last record is in the
-middle of a batch is skipped. One snapshot is written at a time. Raft deletes the part of the log that a snapshot
-covers.
+was just published, pausing regularly so that other tasks can run. A snapshot must end at a batch boundary, so an image
+whose last record is in the middle of a batch is skipped. One snapshot is written at a time. Raft deletes the part of
+the log that a snapshot covers.
 
 Counterpart: SnapshotGenerator, SnapshotEmitter (KIP-630, KIP-876).
 """
@@ -56,7 +56,7 @@ class SnapshotGenerator:
         max_bytes_between_snapshots: int,
         max_interval_s: float,
     ) -> None:
-        """Creates the generator. With a `max_interval_s` of 0, only the size of the log triggers snapshots."""
+        """Creates the generator. If `max_interval_s` is 0, only the log's growth triggers snapshots."""
         self._store = store
         self._clock = clock
         self._on_fault = on_fault

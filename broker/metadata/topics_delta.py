@@ -1,4 +1,4 @@
-"""The changes of topics between two images, and their effect on the replicas of one broker.
+"""The changes to topics between two metadata images, and their effect on the replicas of one broker.
 
 `changed` holds a TopicDelta for each topic that was created or altered; `deleted_topic_ids` has the topics of the base
 image that are gone. A topic that was deleted and recreated with the same name is in both: its old id is in
@@ -52,7 +52,7 @@ class LocalReplicaChanges:
 
 
 class TopicDelta:
-    """The changes of one topic. `image` is the topic before the changes. For a new topic, `image` has no partitions.
+    """The changes to one topic. `image` is the topic before the changes. For a new topic, `image` has no partitions.
 
     `is_replaced_by_snapshot` is set if the topic already existed, and its changes come from a snapshot. The snapshot's
     partitions then replace all of the old ones.

@@ -1,4 +1,4 @@
-"""Detects metadata that this node does not support, and refuses to run with it.
+"""Keeps this node from running with metadata that it does not support.
 
 There are two cases:
 
@@ -33,7 +33,9 @@ class UnsupportedMetadataError(Exception):
 
 
 def refusals(image: MetadataImage, ignored: Collection[str] = ()) -> list[str]:
-    """Returns the reasons why this node cannot run with the image. `ignored` holds the keys of --insecure-ignore."""
+    """Returns the reasons why this node cannot run with the image. `ignored` holds the values given with
+    --insecure-ignore.
+    """
     problems = level_refusals(image.features)
     if image.acls.acls and AUTHORIZER not in ignored:
         problems.append(
@@ -45,8 +47,9 @@ def refusals(image: MetadataImage, ignored: Collection[str] = ()) -> list[str]:
 
 
 def activation_problems(image: MetadataImage, bootstrap: BootstrapMetadata) -> list[str]:
-    """Returns the reasons why this controller cannot become active: unsupported feature levels in the log or, if the
-    log is empty, in the bootstrap records.
+    """Returns the reasons why this controller cannot become active: the feature levels that it does not support.
+
+    The levels come from the metadata log. If that log is empty, they come from the bootstrap records.
     """
     if image.features.metadata_version_level is not None:
         return level_refusals(image.features)
@@ -70,8 +73,8 @@ def level_refusals(features: FeaturesImage) -> list[str]:
 
 
 class UnsupportedMetadataPublisher:
-    """A metadata publisher that stops the node, by raising UnsupportedMetadataError, if it cannot support the metadata.
-    This publisher runs first, so that no other publisher sees unsupported metadata.
+    """A metadata publisher that stops this node if the node does not support the metadata. It does so by raising
+    UnsupportedMetadataError. This publisher runs first, so that no other publisher sees unsupported metadata.
     """
 
     def __init__(

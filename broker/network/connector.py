@@ -2,7 +2,7 @@
 
 A host may have several addresses. Kafka tries them in turn (ClusterConnectionStates, KIP-302). Here the attempts
 overlap (Happy Eyeballs, RFC 8305): if one address does not respond, the next is tried after a short delay. If all
-addresses fail with different errors, and one error is "connection refused", that error is reported.
+addresses fail, "connection refused" is reported in preference to any other error.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""Resolves the host names in settings that limit connections by client address.
+"""Resolves host names for the settings that limit connections by client address.
 
-Literal addresses are available immediately. Each name is resolved once, on a thread.
+Hosts that are given as IP addresses need no lookup. Each host name is resolved once, on a thread.
 """
 
 from __future__ import annotations
@@ -16,8 +16,8 @@ logger = logging.getLogger(__name__)
 
 class HostAddresses:
     def __init__(self, setting: str, on_found: Callable[[], None]) -> None:
-        """Creates an empty cache. `setting` is the key to name in log messages. `on_found` is called when a name has
-        been resolved.
+        """Creates an empty cache. `setting` is the config key that lists the hosts, and appears in log messages.
+        `on_found` is called when a host name has been resolved.
         """
         self.found: dict[str, frozenset[str]] = {}
         """The IP addresses of each host, in the format of `address_of`. Hosts that are given as IP addresses come

@@ -1,5 +1,6 @@
-"""Binds sockets, and lets them listen only later. A node must know its ports to register, but must not be reachable
-until it can serve requests."""
+"""Binds sockets and starts listening on them, in two separate steps. A node must know its ports before it registers
+with the controller. But the node must not be reachable until it can serve requests.
+"""
 
 from __future__ import annotations
 
@@ -66,7 +67,7 @@ def bind_all(host: str | None, port: int) -> list[socket.socket]:
 
 def bind_ipv6_loopback(port: int) -> list[socket.socket]:
     """Returns a list with a socket bound to ::1, for clients that resolve `localhost` to that address. The list is
-    empty without IPv6, or if the port is taken.
+    empty if IPv6 is unavailable, or if the port is taken.
     """
     try:
         return [_bind(socket.AF_INET6, (_LOOPBACK_V6, port))]
@@ -77,7 +78,7 @@ def bind_ipv6_loopback(port: int) -> list[socket.socket]:
 
 
 def bind(host: str | None, port: int) -> socket.socket:
-    """Returns one bound socket, as `bind_all` does, for a host with a single address."""
+    """Like `bind_all`, but returns a single socket. The host must have only one address."""
     [bound] = bind_all(host, port)
     return bound
 
@@ -88,7 +89,7 @@ def start_listening(sockets: Iterable[socket.socket], backlog: int) -> None:
     Between `bind_all` and this call, another program can bind the same port and start listening first. In that case
     this function raises the same OSError as `bind_all` does for a port in use.
 
-    Calling `listen` is not left to uvloop, because uvloop would close the sockets without reporting that error.
+    uvloop could call `listen` itself, but it would close the sockets without reporting that error.
     """
     for each in sockets:
         try:

@@ -2,8 +2,8 @@
 transport towards the connection.
 
 The *owner* is the Kafka connection above this layer: a server's `Connection` or a peer connection. The owner is
-notified as soon as the socket connects, so that all connection limits apply during the handshake too. Anything that it
-writes before the handshake is complete is buffered.
+notified as soon as the socket connects, so that all connection limits apply during the handshake too. Anything that the
+owner writes before the handshake is complete is buffered.
 
 After the handshake, the layer decrypts all available TLS records directly into the owner's buffer. All connections
 share one buffer for the ciphertext, so idle and half-open connections use little memory.
@@ -15,7 +15,7 @@ its size to the owner. The socket is not read again until the owner has taken th
 When the peer closes the connection, the owner first receives all remaining input, and is then notified of the close. A
 paused owner is notified only after it resumes reading. A connection without TLS behaves the same way.
 
-A handshake costs a millisecond of CPU time, so a server queues them (`schedule`). Counterpart: SslTransportLayer.
+A handshake costs a millisecond of CPU time, so a server queues handshakes (`schedule`). Counterpart: SslTransportLayer.
 """
 
 from __future__ import annotations
@@ -221,8 +221,8 @@ class TlsTransport(asyncio.BufferedProtocol):
     # The handshake.
 
     def _create_session(self, server_name: str | None) -> None:
-        """Creates the TLS session. A server delays this until it runs the first step of the handshake. So a client
-        costs little while it waits in the handshake queue, or if it gives up there."""
+        """Creates the TLS session. A server does this only when it runs the first step of the handshake. So a client
+        uses few resources while it waits in the handshake queue, or if it disconnects while waiting."""
         self._tls = self._context.wrap_bio(
             self._incoming, self._outgoing, server_side=self._is_server, server_hostname=server_name
         )
@@ -341,8 +341,9 @@ class TlsTransport(asyncio.BufferedProtocol):
         self._pause_socket()
 
     def _resume_or_end(self) -> None:
-        """Resumes reading from the socket, or reports that the peer has closed. Called once the Kafka connection above
-        this TLS layer has received all buffered input. Does nothing while that connection has paused reading."""
+        """Resumes reading from the socket, or tells the Kafka connection above this TLS layer that the peer has closed
+        the socket. Called once that connection has received all buffered input. Does nothing while that connection has
+        paused reading."""
         if self._is_paused or self._raw is None:
             return
         if self._input is _OPEN:

@@ -1,4 +1,4 @@
-"""Reads the input that is left in a socket after the peer has closed it and a write has failed.
+"""Reads a socket's remaining input when the peer has closed the connection and thereby made a write fail.
 
 The problem arises when a peer sends requests, and closes without waiting for the responses:
 

@@ -49,9 +49,9 @@ def new_backup_service(
 ) -> BackupService:
     """Creates the broker's backup service, or raises StartupError if the backup URL is invalid.
 
-    `freshness` checks that this node's metadata is up to date. The backup service needs its own instance. A backup
-    first collects log offsets, and the metadata check must start after that. With a shared instance, the backup could
-    get the result of a check that another component had started earlier.
+    `freshness` checks that this node's metadata is up to date. No other component may use the same `freshness` object.
+    A backup first collects log offsets, and the metadata check must start after that. With a shared object, the backup
+    could get the result of a check that another component had started earlier.
     """
     try:
         location = parse_url(config.barnabas_backup_url or "")

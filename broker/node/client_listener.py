@@ -1,5 +1,5 @@
-"""Describes the listener that applications connect to. This applies only to nodes that were set up with `barnabas init`
-or `barnabas join`."""
+"""Describes the listener that applications connect to. The description is available only on nodes that were set up with
+`barnabas init` or `barnabas join`."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from protocol.extensions.client_access import CLIENTS_LISTENER, ClientListener
 from protocol.sasl.scram import SCRAM_SHA_512
 
 ISSUERS_MAX: Final = 8
-"""The maximum number of certificate issuers in the node's report on its client listener. A longer list might not fit
+"""The maximum number of certificate issuers that the node reports for its client listener. A longer list might not fit
 into a DescribeConfigs entry."""
 
 

@@ -80,8 +80,8 @@ class ClientRedirect:
         When this broker is cut off from the cluster, it closes its clients' connections to make them try other brokers.
         Nodes and commands need this particular broker, so their connections normally stay open.
 
-        `_close_connections` still closes an internal network connection while a request is waiting on it. An example is
-        a Fetch that waits for new records.
+        `_close_connections` does close such a connection if it has a pending request, such as a Fetch that waits for
+        new records.
         """
         is_inter_broker = connection.listener_name in ("", self._services.config.inter_broker_listener_name)
         return is_inter_broker and connection.client_software_name == SOFTWARE_NAME

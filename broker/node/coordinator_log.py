@@ -1,4 +1,4 @@
-"""Implements PartitionWriter for the coordinators, on the replicas of internal topics.
+"""Lets the coordinators read and write the local replicas of their internal topics. Implements PartitionWriter.
 
 A coordinator's batches are subject to the topic's settings, like any others. The coordinator itself waits until they
 are replicated. So `required_acks` only decides what happens if there are too few in-sync replicas. With -1, the append
@@ -42,7 +42,7 @@ class CoordinatorLog:
         *,
         required_acks: int = ACKS_LEADER,
     ) -> None:
-        """Creates the writer. `is_metadata_current` checks that this node's metadata is up to date."""
+        """Creates a `PartitionWriter`. `is_metadata_current` checks that this node's metadata is up to date."""
         assert required_acks in (ACKS_LEADER, ACKS_ALL)
         self._is_metadata_current = is_metadata_current
         self._replicas = replicas

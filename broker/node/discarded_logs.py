@@ -84,7 +84,8 @@ def select_discarded(
 ) -> list[LogFolder]:
     """Returns the logs that must be set aside and copied again after `barnabas keep-history`.
 
-    Logs that the metadata does not assign to this broker are left out, because every start marks those as stray anyway.
+    Logs that the metadata does not assign to this broker are left out, because the broker marks such logs as stray at
+    every startup anyway.
 
     Raises StartupError in two cases:
 
@@ -138,8 +139,8 @@ def set_logs_aside(
     directories: LogDirectories,
     environment: Environment,
 ) -> None:
-    """Marks each log that `barnabas keep-history` has rejected as stray, by renaming its folder. The partitions are
-    then copied again from other brokers.
+    """Sets aside each log that `barnabas keep-history` has discarded, by renaming its folder to mark it as stray. The
+    partitions are then copied again from other brokers.
 
     Blocks on disk I/O. If it raises StartupError, nothing has been changed.
     """

@@ -1,4 +1,5 @@
-"""Measures the free space of a node's directories, keeps their reserve files, and logs when a disk is full."""
+"""Measures the free space of a node's directories, and logs when a disk is full. Also maintains the placeholder files
+that reserve disk space (storage/disk_space.py)."""
 
 from __future__ import annotations
 

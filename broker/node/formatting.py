@@ -124,7 +124,7 @@ def _users(
     passwords: Mapping[str, str], texts: Sequence[str], version: MetadataVersion, random: Random
 ) -> list[VersionedRecord]:
     """Returns the metadata records for the initial SCRAM users. `passwords` are from the settings. `texts` are the
-    arguments of --add-scram, and take precedence for the same user.
+    arguments of --add-scram. If a user is in both, `texts` takes precedence.
     """
     from broker.security.initial_users import credential_records  # few clusters begin with users
     from broker.security.scram_arguments import ScramArgumentError, credential_record
@@ -156,8 +156,8 @@ def _unformatted_directories(
 ) -> list[str]:
     """Returns the directories that have no meta.properties.
 
-    Raises FormatError if a formatted directory belongs to another node or cluster. Without `ignore_formatted`, any
-    formatted directory raises that error.
+    Raises FormatError if a formatted directory belongs to another node or cluster. Unless `options.ignore_formatted` is
+    set, raises FormatError if any directory is already formatted.
     """
     formatted = [directory for directory in directories if files.exists(f"{directory}/{META_PROPERTIES}")]
     for directory in formatted:

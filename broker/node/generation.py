@@ -30,7 +30,7 @@ class NodeGeneration:
         self._image = image
 
     def __call__(self) -> str:
-        """Returns the node's generation: the id of the restore from backup that its data comes from.
+        """Returns the node's generation: the id of the backup restore that produced the node's data.
 
         A node that started without metadata takes the generation from the first metadata that it receives.
         """

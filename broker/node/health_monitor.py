@@ -1,11 +1,11 @@
-"""Monitors a broker's disks and its connections to other brokers, and reports their health to the controller. Also
+"""Monitors a broker's disks and its connections to other brokers, and reports the results to the controller. Also
 reacts to the problems that the broker can detect by itself.
 
 The controller decides from the reports whether a broker is impaired and must give up its leaderships
 (`broker/controller/impairment.py`).
 
-A process that lacks CPU time also sees slow writes and failed probes. It must not blame its disk or its peers for them.
-So the reported duration of a fault includes only the time since the event loop last stalled.
+A process that lacks CPU time also sees slow writes and failed probes. It must not blame these symptoms on its disk or
+its peers. So the reported duration of a fault includes only the time since the event loop last stalled.
 """
 
 from __future__ import annotations
@@ -53,8 +53,8 @@ class HealthMonitor:
         """The log directories whose disks are known to be failing. Maps each path to the last time at which a write or
         sync was slow in that directory.
 
-        A directory is added if its disk is slow while the controller requires this impaired broker to leave its ISRs. A
-        directory is removed once its disk has not been slow for a while.
+        The controller may declare this broker impaired, and require it to leave its ISRs. A directory is added if its
+        disk is slow during that time. A directory is removed once its disk has not been slow for a while.
         """
         self._log_throttle = LogThrottle(LOG_INTERVAL_S)
         self._jobs = PeriodicJobs()
@@ -76,9 +76,9 @@ class HealthMonitor:
         return impairment is not None and impairment.node == self._services.config.node_id
 
     def should_ask_elsewhere(self, connection: Connection) -> bool:
-        """Whether the client should be sent to another broker to look up its coordinator.
+        """Whether the client should ask another broker where its coordinator is.
 
-        That is so if both hold:
+        That is so if both of these conditions hold:
 
         - This broker is cut off: it has not heard from the quorum leader for a long time.
         - A heartbeat response from the controller has declared this broker impaired, because of a hung disk or a
@@ -116,8 +116,8 @@ class HealthMonitor:
         return HealthReport(self._describe_disks(), listeners, int(min(responsive_s, accepting_s) * 1000))
 
     def _describe_disks(self) -> tuple[DiskHealth, ...]:
-        """Returns the health of each online directory's disk. A failed directory has no replicas left, so its disk no
-        longer matters.
+        """Returns the disk health for each log directory that is online. An offline directory has no replicas left, so
+        its disk no longer matters.
         """
         offline = {each.path for each in self._broker.replicas.directories.offline}
         responsive_s = self._loop_monitor.responsive_s
@@ -132,7 +132,7 @@ class HealthMonitor:
         self.redirect.update(is_cut_off=self._is_enabled and self._is_cut_off())
 
     def _find_impaired_brokers(self) -> set[int]:
-        """Returns the ids of the brokers that must not be offered to consumers as read replicas.
+        """Returns the ids of the brokers that consumers must not be given as their preferred read replica.
 
         A broker is included if the controller has declared it impaired, or if this broker cannot connect to it with a
         probe. All brokers that share a machine with such a broker are included too.
@@ -160,9 +160,9 @@ class HealthMonitor:
     def _check_disks(self) -> bool:
         """Reacts to slow disks. Returns whether any disk is stalled or is in `_failing_disks`.
 
-        A disk is stalled if it has made no progress on a write or sync for a while. This method suspends fetching for
-        the followers on a stalled disk that have flush.messages=1 (see `suspend_synced`). If a disk is stuck long
-        enough to count as hung (`DiskHealth.is_hung`), an error is logged.
+        A disk is stalled if it has made no progress on a write or sync for a while. On a stalled disk, the follower
+        replicas with flush.messages=1 stop fetching (see `suspend_synced`). If a disk is stuck long enough to count as
+        hung (`DiskHealth.is_hung`), an error is logged.
         """
         disks = self._describe_disks()
         for disk in disks:

@@ -13,8 +13,8 @@ if TYPE_CHECKING:
 DAY_S: Final = 86_400
 STEPS_PER_DAY: Final = 24
 OVERSHOOT: Final = 0.05
-"""The fraction by which a log may exceed its estimated maximum size, because retention runs only periodically and
-traffic varies.
+"""The fraction by which a log may exceed its estimated maximum size. Some excess is normal, because retention runs only
+periodically and traffic varies.
 """
 
 
@@ -69,8 +69,8 @@ class LogHistory:
 
 
 class LogGrowth:
-    """Estimates the growth of all logs on one disk. Take a sample STEPS_PER_DAY times a day. To take one, call
-    `add_log` for each log, and then call `finish_sample`.
+    """Estimates the growth of all logs on one disk. The caller must take STEPS_PER_DAY samples a day. To take a sample,
+    call `add_log` for each log, and then call `finish_sample`.
     """
 
     def __init__(self) -> None:
@@ -80,7 +80,7 @@ class LogGrowth:
         self._headroom = 0.0
         self._limited_growth = 0
         self.earliest_full_in_s = 0.0
-        """The disk will not be full for at least this many seconds, if traffic stays as it was during the last day."""
+        """A lower bound on the time until the disk is full, if traffic stays as it was during the last day."""
 
     def add_log(self, name: Hashable, sample: LogSample) -> None:
         if (history := self._logs.get(name)) is None:

@@ -45,8 +45,8 @@ def problem_with_lost_metadata(
 ) -> str | None:
     """Returns an error message if a controller must not start without its metadata log, and otherwise None.
 
-    The check concerns only a controller whose directories have topics but no metadata log. Such a controller may
-    normally start, because the other controllers may still have the metadata. It must not start in three cases:
+    The check concerns only a controller whose directories have topics but no metadata log. Normally such a controller
+    is allowed to start, because the other controllers may still have the metadata. It must not start in three cases:
 
     - The cluster has only this node.
     - A directory comes from a ZooKeeper-mode broker.

@@ -1,7 +1,8 @@
 """Logs metadata changes for the operator: created and deleted topics, configuration, and settings without effect.
 
 This is a metadata publisher. Each change gets a log line, but many simultaneous changes share one summary line. The
-first image is not reported as a change. Values are shown only for keys that are known not to be secret.
+initial metadata that the node loads is not reported as a change. Values are shown only for keys that are known not to
+be secret.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ logger = logging.getLogger(__name__)
 state_change_logger = logging.getLogger(STATE_CHANGE_LOGGER)
 
 LINES_MAX: Final = 10
-"""When several metadata changes of one kind happen at once, each gets its own log line, up to this many changes.
+"""The maximum number of simultaneous metadata changes of one kind that are logged on separate lines.
 
 A larger number of changes is summarized in one line.
 """

@@ -1,7 +1,7 @@
 """The identity of log directories migrated from a ZooKeeper cluster.
 
-While the migration can still be rolled back, the old Kafka broker must find its meta.properties unchanged. So this node
-keeps its own identity in a second file. That file replaces the old one once the migration is final.
+While the migration can still be rolled back, the old Kafka broker must find its meta.properties file unchanged. So this
+node keeps its own identity in a second file. That file replaces meta.properties once the migration is final.
 """
 
 from __future__ import annotations
@@ -24,8 +24,8 @@ class MigratedIdentity:
         self._task: asyncio.Future[None] | None = None
 
     def settle(self, layers: ConfigLayers) -> None:
-        """Replaces the old Kafka broker's meta.properties files with this node's own. Does so only once the dynamic
-        configuration shows that the migration from ZooKeeper is final."""
+        """Replaces the old Kafka broker's meta.properties files with this node's own identity files. This happens only
+        once the dynamic configuration shows that the migration from ZooKeeper is final."""
         if layers.effective.barnabas_compatible_release is None and self._task is None:
             self._task = self._environment.executor.run(self._keep)
 

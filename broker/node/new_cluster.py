@@ -5,8 +5,8 @@ A controller without metadata does not start an election until it has seen that 
 others, and follows a leader. So if only one controller has lost its disk, it rejoins the running cluster without a
 restore.
 
-The rule is weaker for a single node that is both broker and controller. After its disk has been formatted, such a node
-may start empty although a backup exists. The node is then not allowed to write to that backup.
+A weaker rule applies to a single node that is both broker and controller. After its disk has been formatted, such a
+node may start empty although a backup exists. The node is then not allowed to write to that backup.
 
 The weaker rule does not apply if the backed-up cluster had several brokers. Some of those brokers may still be running,
 and would stop if they received this node's empty metadata.
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
 CHECK_INTERVAL_S: Final = 2.0
 ALONE_WAIT_S: Final = 10.0
-"""The longest time that an unresponsive backup store delays the first start of a single node."""
+"""How long a single node waits for the backup store to respond before the node creates a new cluster anyway."""
 _KEY: Final = "backup without data"
 _REMEDY: Final = (
     ". It joins the cluster if that still runs. If all disks are lost, stop the nodes, empty their directories, and "

@@ -18,7 +18,8 @@ Shutdown:
 4. Flush and close the logs, mark the shutdown as clean, and release the locks.
 
 `broker_role.py` and `quorum_member.py` create the components, and `node_logs.py` opens the logs. A node is a broker, a
-controller, or both. Only a broker hosts partitions. On a node that is not a controller, Raft only observes.
+controller, or both. Only a broker hosts partitions. On a node that is not a controller, Raft runs as an observer: it
+fetches the metadata log, but does not vote.
 
 Each started component immediately registers its shutdown step (`_down`), so a start that fails half way undoes itself.
 
@@ -107,7 +108,7 @@ class StatusServer(Protocol):
 
 
 class Gateway(Protocol):
-    """The launcher of the console, the schema registry and the REST proxy."""
+    """The component that launches the node's HTTP services: the console, the schema registry and the REST proxy."""
 
     @property
     def problems(self) -> Sequence[str]: ...
@@ -387,11 +388,11 @@ class Node:
     async def _register(self, incarnation: Uuid, *, is_clean: bool) -> None:
         """Registers the broker with the controller, and deals with records that were lost since the previous run.
 
-        Records may be lost after a crash, or because a log's last segments are missing. In these cases, the
-        registration tells the controller which logs are provably still complete.
+        Records may be lost after a crash, or because a log's last segments are missing. In both cases, the registration
+        tells the controller which logs are provably still complete.
 
-        If the only replica of a partition lacks its last segments, no other broker can supply their records. The broker
-        then accepts the loss, and the log continues without these records.
+        If the only replica of a partition lacks its last segments, no other broker can supply the missing records. The
+        broker then accepts the loss, and the log continues without these records.
         """
         broker = self.broker
         loader = self.quorum.loader
@@ -475,7 +476,7 @@ class Node:
             await fulfilled.wait()
 
     async def _unless_failed(self, work: Awaitable[T]) -> T:
-        """Awaits `work` and returns its result. If the node has a fault first, raises that fault instead."""
+        """Awaits `work` and returns its result. If the node fails before `work` ends, raises the node's error."""
         task = asyncio.ensure_future(work)
         try:
             await asyncio.wait((task, self._faulted), return_when=asyncio.FIRST_COMPLETED)
@@ -498,8 +499,8 @@ class Node:
         return self.listeners.endpoints
 
     def _registered_endpoints(self, *, is_controller: bool) -> list[RegisteredEndpoint]:
-        """Returns the endpoints that this node registers in the cluster's metadata: the advertised listeners, with the
-        actual ports and host name filled in."""
+        """Returns the endpoints that this node registers in the cluster's metadata: the advertised listeners. An empty
+        host is replaced with this machine's host name, and port 0 with the port that the listener is bound to."""
         config = self._config
         advertised = config.advertised_controller_listeners if is_controller else config.advertised_listeners
         ports = {endpoint.listener_name: endpoint.port for endpoint in self.endpoints}

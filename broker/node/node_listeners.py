@@ -1,8 +1,8 @@
 """A node's listeners: bound before they are advertised, opened when the node can serve, and reconfigured at run time.
 
 A listener added to `listeners` opens immediately, and a removed listener closes together with its connections. An
-existing listener keeps its address until a restart. Connection limits also change immediately. Controller listeners
-never change.
+existing listener keeps its address until a restart. Changes to the connection limits apply immediately. Controller
+listeners never change.
 
 A broker's listeners accept connections even before the broker is unfenced. If they refused connections, the controller
 would conclude that the broker is dead. Clients are served only once the broker is in the cluster's metadata.
@@ -86,7 +86,7 @@ class NodeListeners:
         await self._open(server, is_controller=True)
 
     async def open_of_broker(self, server: Server) -> None:
-        """Starts accepting connections on the broker's listeners. These connections are not served until
+        """Starts accepting connections on the broker's listeners. Requests are not handled until
         `server.serve_clients` is called."""
         server.hold_clients()
         self._broker_server = server
@@ -226,7 +226,7 @@ def connection_limits(config: NodeConfig, addresses: Mapping[str, frozenset[str]
 def _listener_limits(config: NodeConfig, room: int) -> Iterator[tuple[str, ListenerLimits]]:
     """Yields (listener name, connection limits) for each listener.
 
-    A listener gets the node's limits, unless it has its own (listener.name.NAME.max.connections).
+    A listener gets the node's limits, unless it has its own limits (listener.name.NAME.max.connections).
     """
     for endpoint in config.listeners:
         connections, rate = (
@@ -239,7 +239,7 @@ def _listener_limits(config: NodeConfig, room: int) -> Iterator[tuple[str, Liste
 def _serves_localhost(endpoint: Endpoint, config: NodeConfig) -> bool:
     """Whether a listener on 127.0.0.1 should also listen on ::1.
 
-    That is done for the client listeners of a single-node cluster without an authorizer. With an authorizer, ACLs for
+    This is true for the client listeners of a single-node cluster without an authorizer. With an authorizer, ACLs for
     the host 127.0.0.1 would not match clients that connect over ::1.
     """
     is_for_clients = endpoint.host == "127.0.0.1" and endpoint not in config.controller_listeners
@@ -250,7 +250,7 @@ def _set_options(bound: socket.socket, config: NodeConfig) -> None:
     """Sets the socket options of a listening socket. The connections that it accepts inherit them.
 
     The options are TCP keepalive, TCP_NODELAY and the buffer sizes. A buffer size is set only if the user has
-    configured it. The kernel's own tuning does better than Kafka's default of 100 KB.
+    configured it. Otherwise the kernel tunes the size, which works better than Kafka's fixed default of 100 KB.
     """
     bound.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     bound.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -263,8 +263,9 @@ def _set_options(bound: socket.socket, config: NodeConfig) -> None:
 
 
 def _set_buffer_size(bound: socket.socket, option: int, size: int) -> None:
-    """Sets a socket buffer to `size`, or to as much as the system allows. Linux caps a size that is too large, but
-    macOS rejects it.
+    """Sets a socket buffer to `size`, or to as much as the system allows.
+
+    If a size is too large, Linux reduces it, but macOS returns an error.
     """
     try:
         bound.setsockopt(socket.SOL_SOCKET, option, size)

@@ -1,7 +1,7 @@
 """Opens, recovers and closes a node's log directories and their logs.
 
-All of this blocks on disks, so it runs on threads. `storage/directory.py` creates the jobs. Counterpart:
-LogManager.loadLogs and its shutdown.
+All of this blocks on disks, so it runs on threads. `storage/directory.py` creates the jobs for these threads.
+Counterpart: LogManager.loadLogs and its shutdown.
 """
 
 from __future__ import annotations
@@ -43,8 +43,8 @@ class NodeLogs:
         self.timers = {path: DiskTimer(path, environment.clock.monotonic) for path in paths}
         files = with_reserves(with_timers(environment.files, self.timers), self.spaces)
         self.environment = environment = environment._replace(files=files)
-        """The environment that all components must use to write to the node's log directories. Its file operations are
-        timed, and can use the disks' reserved space.
+        """The environment that all components must use to write to the node's log directories. Its file operations have
+        their durations measured, and can use the disks' reserved space.
         """
         self._open_segments = OpenSegments.with_files(segment_files_max(raise_descriptor_limit()), _warn_of_file_limit)
         settings = LogSettings(

@@ -70,15 +70,15 @@ class _SecuredListener:
         """A function that loads the TLS keys and certificates with which this node connects to controllers. It is set
         only on the controller listener.
 
-        Only a broker-only node needs this function. A controller accepts connections on this listener, so it reuses the
-        keys that it has loaded for those connections.
+        The function is needed only if this node is not a controller. A controller accepts connections on this listener,
+        so it reuses the keys that it has loaded for those connections.
         """
         self.controller_state: TlsState | None = None
         """The TLS keys and certificates with which the node connects to controllers."""
         self.expires_ms = math.inf
         """When the certificate in `controller_state` expires."""
         self.overdue_ms = math.inf
-        """When the certificate in `controller_state`, or its CA, becomes overdue for renewal."""
+        """The first time at which the certificate in `controller_state`, or a required CA, is overdue for renewal."""
 
     def adopt_controller_state(self, state: TlsState | None) -> None:
         self.controller_state = state
@@ -118,8 +118,8 @@ class _SecuredListener:
 
     @property
     def stores(self) -> Stores | None:
-        """The contents of the key and trust stores that are used for incoming connections, or None if there are
-        none.
+        """The contents of the key and trust stores that are used for incoming connections, or None if the listener
+        accepts no TLS connections.
         """
         tls_state = None if self.incoming is None else self.incoming.tls_state
         return None if tls_state is None else tls_state.stores
@@ -134,8 +134,8 @@ class _SecuredListener:
 
 class NodeSecurity:
     def __init__(self, config: NodeConfig, environment: Environment, image: Callable[[], MetadataImage]) -> None:
-        """Loads the keys and certificates of all listeners, or raises StartupError. `image` returns the metadata in
-        which users are looked up. It is not called before the first authentication.
+        """Loads the keys and certificates of all listeners, or raises StartupError. The function `image` returns the
+        metadata in which users are looked up, and is not called before the first authentication.
         """
         self._image = image
         self._config = config
@@ -174,8 +174,8 @@ class NodeSecurity:
             secured.incoming.check(secured.incoming.tls_state, is_between_brokers=True)
 
     def _guard_controller_listener(self) -> None:
-        """Turns on an extra check for later certificate reloads. The check rejects new certificates with which this
-        node could not connect to the controllers.
+        """Turns on an extra check that runs whenever certificates are reloaded. The check rejects the new certificates
+        if this node could not connect to the controllers with them.
 
         Apache Kafka has no such check.
         """
@@ -328,8 +328,9 @@ class NodeSecurity:
                     raise ConfigError(str(error)) from None
 
     def reconfigure(self, layers: ConfigLayers) -> None:
-        """Reloads the key and trust stores whose settings have changed in the new configuration. The reload runs in the
-        background."""
+        """Reloads a listener's key and trust stores if the new configuration changes their settings. The reload runs in
+        the background.
+        """
         self._config = layers.effective
         for secured in self._secured.values():
             if secured.with_stores_of(self._config) != secured.properties:
@@ -338,7 +339,7 @@ class NodeSecurity:
                 task.add_done_callback(self._renewals.discard)
 
     async def _reload_changed_files(self) -> None:
-        """Reloads the keys and certificates of the listeners whose files have changed."""
+        """Reloads a listener's keys and certificates if any of their files has changed. Checks all listeners."""
         times = await self._lane.run(self._file_times)
         changed = {path for path, changed_ms in times.items() if changed_ms != self._changed_ms.get(path, changed_ms)}
         self._changed_ms = times

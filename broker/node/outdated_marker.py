@@ -1,5 +1,5 @@
-"""A marker file that keeps a node from starting again. The node writes the marker when it detects this mistake: it has
-acted as the quorum's only voter, although there are other voters (`raft/outdated_voter.py`, `second_quorum.py`).
+"""A marker file that blocks all further starts of a node. The node writes the marker when it detects this mistake: it
+has acted as the quorum's only voter, although there are other voters (`raft/outdated_voter.py`, `second_quorum.py`).
 
 The node stops when it detects that mistake. Without the marker, a supervisor would keep restarting the node. After each
 restart, the node would accept writes for a moment, until it detected the mistake again.

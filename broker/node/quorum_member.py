@@ -74,7 +74,7 @@ Fault = Callable[[BaseException], None]
 
 CHECK_INTERVAL_S: Final = 0.2
 """The interval at which a stopping node checks whether the quorum still has a majority. The node also waits this long
-before the first check. Most shutdowns finish sooner, and so need no check."""
+before the first check. Most shutdowns finish during that first wait, and so need no check."""
 CONNECT_TIMEOUT_S: Final = 1.0
 
 IsRefused = Callable[[str, int, float], Awaitable[bool]]
@@ -85,8 +85,8 @@ class MajorityMonitor:
     """Detects, during shutdown, that the controller quorum has lost its majority.
 
     When a whole cluster is stopped, its last nodes have no quorum, and their controlled shutdown can never complete. So
-    a stopping node keeps connecting to the other voters. A voter that refuses the connection is down. Once the
-    remaining voters are no majority, the node stops waiting for the controlled shutdown. A hung or unreachable voter
+    a stopping node keeps connecting to the other voters. A voter that refuses the connection is down. Once the running
+    voters no longer form a majority, the node stops waiting for the controlled shutdown. A hung or unreachable voter
     does not refuse connections, and still counts as running.
 
     Apache Kafka has no counterpart: its last node waits for a controller until the shutdown times out.
@@ -311,8 +311,8 @@ class QuorumMember:
     def install_last_publishers(self) -> None:
         """Installs the metadata publishers that must run last, such as the controller.
 
-        The controller then responds to a request only after the rest of this node has seen the request's metadata
-        change.
+        Because it runs last, the controller responds to a request only after the rest of this node has seen the
+        request's metadata change.
         """
         last: list[Publisher] = [self.snapshots]
         if self._registrar is not None and self.controller is not None:
@@ -323,8 +323,8 @@ class QuorumMember:
         """Registers the controller as soon as the metadata.version is known.
 
         This method does not wait for the first metadata image. On a node that is also a broker, that image appears only
-        after the broker has registered. By not waiting, the controller registers at about the same time as the broker,
-        so one disk sync can cover both records.
+        after the broker has registered. Without that wait, the controller and the broker register at about the same
+        time, so one disk sync can cover both registrations.
         """
         if self._registrar is None or self._registrar.has_begun:
             return

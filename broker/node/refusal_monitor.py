@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 CRASH_PERIODS: Final = 4
 """How long the node keeps reporting a crash, as a multiple of `PERIOD_S` (`broker/environment/refusals.py`).
 
-That unit is normally 15 minutes, so a crash is reported for an hour.
+`PERIOD_S` is normally 15 minutes, so a crash is reported for an hour.
 """
 _REGISTRY_ADDRESS: Final = "127.0.0.1"
 _MECHANISMS: Final = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER", "GSSAPI")
@@ -94,10 +94,9 @@ class RefusalMonitor:
         return [each for each in rows if not self._is_solved(each, session_ages_s)]
 
     def report(self) -> list[Refusal]:
-        """Returns the refused requests whose cause has not been fixed. Each comes with the ACLs and SCRAM details that
-        explain it.
+        """Returns the refusals whose cause has not been fixed, each with the ACLs and SCRAM details that explain it.
 
-        Refusals that count as problems come first, because the end of the list is dropped if the response is too long.
+        Refusals with `is_problem` set come first, because the end of the list is dropped if the response is too long.
         """
         rows = sorted(self.find_unsolved(), key=lambda each: not each.is_problem)
         return [

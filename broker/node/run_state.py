@@ -92,9 +92,9 @@ class RunState(msgspec.Struct, frozen=True, omit_defaults=True):
     page_cache_id: str | None
     synced: SyncedTopics
     damaged: tuple[TopicPartition, ...] = ()
-    """Logs that have lost records, as found by an earlier start of the broker.
+    """The logs in which an earlier startup of the broker found a loss of records.
 
-    That start also repaired these logs, and a repair can erase the signs of the loss. So the loss is remembered here.
+    That startup also repaired these logs, and a repair can erase the signs of the loss. So the loss is remembered here.
     """
     pending: PendingRegistration | None = None
     crashes_ms: tuple[int, ...] = ()
@@ -119,8 +119,8 @@ def _resolve_registration(state: RunState, registration: BrokerRegistration | No
 
 
 class RunStateFile:
-    """Manages the run state file, which proves that an unclean stop lost no records. At startup, this class checks the
-    file that the previous run has left. Afterwards it keeps the file up to date for the current run.
+    """Manages the run state file, which can prove that an unclean stop lost no records. At startup, this class checks
+    the file that the previous run has left. Afterwards it keeps the file up to date for the current run.
     """
 
     def __init__(
@@ -131,7 +131,7 @@ class RunStateFile:
         replicas: ReplicaManager,
         is_synced: Callable[[str], bool],
     ) -> None:
-        """Creates the manager of the file.
+        """Creates the manager of the run state file.
 
         `is_synced` says whether a topic is synced before each acknowledgement. For a topic that does not exist,
         `is_synced` must return the default for new topics.
@@ -250,7 +250,8 @@ class RunStateFile:
         return PendingRegistration(self._incarnation, self._page_cache_id(directory))
 
     def _find_shortened_logs(self) -> set[TopicPartition]:
-        """Returns the logs that show signs of lost records, such as ending before their checkpoint.
+        """Returns the logs that show signs of lost records, such as a log end offset below the checkpointed high
+        watermark.
 
         These never count as intact, whatever the run state file says.
         """
@@ -274,13 +275,13 @@ class RunStateFile:
     # ---- this run
 
     async def begin(self, broker_epoch: int) -> None:
-        """Writes the run state file for this run, once the controller has assigned its broker epoch."""
+        """Writes the run state file for this run, once the controller has assigned the run's broker epoch."""
         self._broker_epoch = broker_epoch
         await self._executor.run(self._write, broker_epoch, self._written, False)
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
-        """Rewrites the run state file if the set of topics that are synced before each acknowledgement has changed.
-        This must run after the metadata publisher that updates the replicas.
+        """Rewrites the run state file if there is a change in which topics are synced before each acknowledgement. This
+        method must run after the metadata publisher that updates the replicas.
         """
         changed = () if delta.topics_delta is None else delta.topics_delta.changed.values()
         names = ("", *(topic.name for topic in changed))
@@ -340,7 +341,7 @@ class RunStateFile:
     def withdraw(self) -> asyncio.Future[None]:
         """Removes the run state file, and stops writing it for the rest of this run.
 
-        Called after a clean shutdown, and when a disk fails. The file normally proves after a crash that no records
+        Called after a clean shutdown, and when a disk fails. After a crash, the file normally proves that no records
         were lost. A failed disk may have dropped cached writes, so that proof would no longer be true.
         """
         self._is_withdrawn = True

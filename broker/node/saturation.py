@@ -1,4 +1,4 @@
-"""Finds out whether a broker has been short of CPU time or memory for minutes, and which users cause that."""
+"""Finds out whether a broker has been short of CPU time or memory for minutes, and which Kafka users cause the load."""
 
 from __future__ import annotations
 
@@ -20,8 +20,7 @@ burst, such as the start of many applications, affects only a few samples.
 CPU_HIGH: Final = 0.85
 MEMORY_HIGH: Final = 0.7
 """Memory usage counts as high once it reaches this fraction of the memory limit. The node's child processes and the
-page cache need the rest.
-"""
+page cache need the remaining memory."""
 NEW_PRODUCERS_HIGH_PER_S: Final = 2.0
 """The rate of new producer ids that counts as high.
 

@@ -41,8 +41,8 @@ def start_series(
 ) -> SeriesRecorder:
     """Starts recording the node's time series, and returns the recorder.
 
-    Pass an `environment` whose file operations are not wrapped. The writes of the time series must not use the disk's
-    reserved space, and the detection of slow disks must ignore them.
+    Pass the plain `environment`, not `NodeLogs.environment`. The writes of the time series must not use the disk's
+    reserved space, and the detection of slow disks must ignore these writes.
     """
     services = broker.services
     config = services.config

@@ -1,8 +1,8 @@
-"""Remembers that this cluster shares its remote segments with another cluster.
+"""Remembers that this cluster shares its remote segments (in tiered storage) with another cluster.
 
 If another cluster takes over this cluster's backup, both clusters read the same remote segments. This cluster must then
 not delete any of these segments. The takeover is recorded only in the backup, so this cluster would forget about it if
-the backup URL were changed or removed. Each broker therefore keeps a marker file with the old URL.
+the backup URL were changed or removed. Each broker therefore keeps a marker file that holds the URL of that backup.
 
 The file is removed automatically when this cluster owns that backup again. Otherwise the operator removes it once the
 other cluster is gone.

@@ -1,7 +1,7 @@
-"""The functions that supply each node status listed in `protocol/extensions/node_status.py`.
+"""The *sources*: one function for each node status listed in `protocol/extensions/node_status.py`.
 
 A source returns None while the node has nothing to report. A source is called only when a request asks for its status,
-so it may refer to components that the node creates later.
+so the source may use components that do not exist yet when it is defined.
 """
 
 from __future__ import annotations
@@ -63,7 +63,7 @@ def broker_sources(node: Node) -> StatusSources:
 def _source(status: Status[T], read: Callable[[], T | None]) -> tuple[Status[T], Callable[[], object]]:
     """Returns its arguments as a pair.
 
-    It exists so that the type checker verifies that `read` returns the type of `status`.
+    It exists so that the type checker verifies that `read` returns the value type that `status` declares.
     """
     return status, read
 

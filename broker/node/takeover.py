@@ -1,7 +1,7 @@
 """Converts the directories of a ZooKeeper-mode broker for use by this node.
 
-This happens at the node's first start with the metadata snapshot that `barnabas migrate zookeeper` has written. The
-conversion creates these files:
+`barnabas migrate zookeeper` writes a metadata snapshot. The conversion runs when the node first starts from that
+snapshot. The conversion creates these files:
 
     meta.properties.migrated      the directory's identity; meta.properties stays unchanged (storage/identity.py)
     partition.metadata            the topic id, for each log that lacks one because it predates Kafka 2.8
@@ -88,8 +88,8 @@ def take_over(config: NodeConfig, files: Files, new_uuid: Callable[[], Uuid]) ->
 
 
 def _refuse_lost(files: Files, config: NodeConfig, name: str) -> None:
-    """Raises StartupError if the broker's data is missing, or if the node has lost its metadata log since the
-    migration.
+    """Raises StartupError if the broker's data is missing, or if the node has lost its metadata log since the migration
+    from ZooKeeper.
 
     In the second case, the node would otherwise start again from the migration's snapshot, which is out of date by now.
     """
@@ -133,8 +133,8 @@ def _directory_id(files: Files, config: NodeConfig, cluster_id: str, directory: 
 
 
 def _done_with(files: Files, directory: str) -> str | None:
-    """Returns the name of the metadata snapshot with which the directory was last migrated from ZooKeeper. Returns None
-    if the directory was never migrated."""
+    """Returns the name of the metadata snapshot that was used in the directory's last migration from ZooKeeper. Returns
+    None if the directory was never migrated."""
     try:
         return files.read_bytes(f"{directory}/{MIGRATION_DONE}").decode(errors="replace")
     except FileNotFoundError:

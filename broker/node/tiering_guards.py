@@ -14,8 +14,8 @@ if TYPE_CHECKING:
 
 
 class TieringGuards:
-    """Decides whether the node may write or delete remote segments. Implements `Guards`, and allows nothing until
-    `allow_changes` is called.
+    """Decides whether the node may write or delete remote segments. Neither is allowed until `allow_changes` is called.
+    Implements `Guards` (broker/tiering/context.py).
     """
 
     def __init__(self, backup: BackupService | None, shared: SharedSegments) -> None:

@@ -39,8 +39,8 @@ class WaitReporter:
             self._task.cancel()
 
     def explained(self, problem: str) -> str:
-        """Returns the message `problem` with details appended: what the node is waiting for, and which errors it
-        currently gets from other nodes.
+        """Appends details to the error message `problem`: what the node is waiting for, and which errors it currently
+        gets from other nodes.
         """
         what = self._what()
         return "; ".join([problem, *([f"it waits for {what}"] if what else []), *self._peer_errors.active_errors()])

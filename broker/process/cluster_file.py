@@ -2,23 +2,24 @@
 users, ACLs and other settings.
 
 A child process does the work (`commands/cluster_file/for_node.py`), so the node never loads the YAML and schema
-libraries. Every broker applies the file, because any may be the first to start. A new cluster gets its users and ACLs
-before the schemas are checked, because the schema registry may need them.
+libraries. Every broker applies the file, because any broker may be the first to start. A new cluster gets its users and
+ACLs before the schemas are checked, because the schema registry may need them.
 
-A broker may delay reporting ready while the file is being applied:
+While the file is being applied, a broker may wait before it reports that it is ready:
 
-- If the cluster has no user topics, it counts as new, and the broker waits until the file is applied. Formatted
-  directories do not make a cluster count as old. A failed first start may have formatted them, and the next start must
-  still wait for the file.
-- If the cluster has user topics but this broker has none, the broker waits for one attempt, even if that attempt fails.
-- If this broker has user topics, it never waits, so that a bad file cannot keep data offline.
+- If the cluster has no user topics, it counts as new, and the broker waits until the file is applied. The cluster
+  counts as new even if its directories are already formatted. A failed first start may have formatted them, and the
+  next start must still wait for the file.
+- If the cluster has user topics but this broker hosts none of them, the broker waits for only one attempt to apply the
+  file, whether or not that attempt succeeds.
+- If this broker hosts user topics, it never waits, so that a bad file cannot keep data offline.
 
 With `--processes`, only the first node applies the file. While that node waits, no node's "ready" line is printed. The
 `/readyz` endpoints of the other nodes are not affected.
 
 Once the file has been applied, the broker makes no further changes to the cluster. It only reports whether the cluster
-still matches the file, and compares the two whenever the file is edited. While they differ, it also compares them after
-metadata changes, because someone may have run `barnabas apply`.
+still matches the file. The broker checks that whenever the file is edited. While there is a mismatch, it also checks
+after metadata changes, because someone may have run `barnabas apply`.
 """
 
 from __future__ import annotations
@@ -56,15 +57,15 @@ DELAYS_READINESS: Final = "BARNABAS_DELAYS_READINESS"
 count as ready until the file has been applied.
 
 The container image's health check cannot ask /readyz when metrics are off. So it looks for a process with this
-variable, to tell that the node is not ready yet.
+variable. If there is such a process, the node is not ready yet.
 """
 RETRY_S: Final = 0.25
 RETRY_NEW_MAX_S: Final = 2.0
 RETRY_MAX_S: Final = 60.0
 WATCH_S: Final = 1.0
 COMPARE_PAUSE_FACTOR: Final = 5
-"""The pause after comparing the cluster file with the cluster's actual state, as a multiple of the comparison's
-duration. Without a pause, metadata that keeps changing would cause constant comparisons.
+"""How long to pause after comparing the cluster file with the cluster, as a multiple of the time that the comparison
+took. Without a pause, metadata that keeps changing would cause constant comparisons.
 """
 PEER_TIMEOUT_S: Final = 5.0
 _NO_RECORDS: Final = frozenset({*INTERNAL_TOPICS, METADATA_TOPIC_NAME})
@@ -86,16 +87,16 @@ class ClusterFile:
         self._state = node.cluster_file
         self._state.defers_auto_creation = True
         self._modified: dict[str, int | None] = {self._file: None}
-        """The modification time of the cluster file, and of each schema file that it names, by path. The times were
-        read during the last attempt to apply the cluster file or to compare it with the cluster.
+        """Maps file paths to modification times, for the cluster file and each schema file that it names. The times
+        were read during the last attempt to apply the cluster file or to compare it with the cluster.
         """
         self._compared: object = None
-        """The cluster's metadata when the cluster file was last applied or compared. It has only the parts that a
-        cluster file can declare, such as topics and ACLs. If the current metadata differs from this, another comparison
-        may be due.
+        """The cluster's metadata at the time when the cluster file was last applied, or last compared with the cluster.
+        This includes only the metadata that a cluster file can declare, such as topics and ACLs. If the current
+        metadata differs from this, another comparison may be due.
         """
         self._is_new = self._is_enabled and not _has_records(config, environment)
-        """Whether the cluster is new and still waits for the cluster file to be applied.
+        """Whether the cluster is new and the cluster file has not been applied to it yet.
 
         Until `start` has checked the metadata, a broker without user topics assumes that the cluster is new.
         """
@@ -115,8 +116,8 @@ class ClusterFile:
     async def start(
         self, registry_url: str | None, *, keeps_process: bool = False, expects_brokers: bool = True
     ) -> None:
-        """Starts applying the cluster file, and returns once the node may report ready. Raises StartupError if the file
-        cannot be applied to a new cluster.
+        """Starts applying the cluster file, and returns once the node may report that it is ready. Raises StartupError
+        if the file cannot be applied to a new cluster.
         """
         is_new = _NO_RECORDS.issuperset(self._node.quorum.cache.image.topics.by_name)
         self._request = ApplyRequest(
@@ -307,7 +308,7 @@ def _state_of(report: ApplyReport) -> ApplyState:
 
 
 def _has_records(config: NodeConfig, environment: Environment) -> bool:
-    """Whether a log directory has a partition of a user's topic."""
+    """Whether any of the node's log directories holds a partition of a user topic."""
     for directory in config.log_dirs:
         with suppress(OSError):  # The node reports it.
             for name in environment.files.list_dir(directory):

@@ -1,4 +1,6 @@
-"""The configured log levels. Precedence: `--log-level`, `--override`, the environment variable, the file."""
+"""The configured log levels. `--log-level` has the highest precedence, followed by `--override`, the environment
+variable BARNABAS_LOG_LEVEL, and the configuration file.
+"""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
 """Detects that the operator has added or removed `--processes`. With that option, each node keeps its data in its own
 subfolder. Without it, the only node uses the directory itself.
 
-After a switch, the node would find no data, format its directory, and hide the existing cluster behind an empty one. So
-it refuses to start and prints instructions. Apache Kafka has no counterpart.
+After the option is added or removed, the node would find no data, format its directory, and hide the existing cluster
+behind an empty one. So the node refuses to start and prints instructions. Apache Kafka has no counterpart.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ def problem_with_processes(first: NodeConfig, files: Files, *, begins_quorum: bo
 
     The start is refused if the directories contain data from a node that ran without `--processes`. It may also be
     refused if the directories have topics but no metadata log. `problem_with_lost_metadata` decides that second case,
-    and explains `begins_quorum`.
+    and its docstring explains `begins_quorum`.
 
     `first` is the first node's configuration.
     """
@@ -69,7 +69,10 @@ def problem_with_processes(first: NodeConfig, files: Files, *, begins_quorum: bo
 
 
 def _move(directory: str, aside: str, folder: str) -> str:
-    """Returns a shell command with which the operator can move a directory's files, including hidden ones."""
+    """Returns a shell command that moves all files in `directory`, including hidden ones, into its subfolder `folder`.
+
+    `aside` is a temporary name for the directory.
+    """
     return f"  mv {directory} {aside} && mkdir {directory} && mv {aside} {folder}"
 
 

@@ -3,9 +3,9 @@
 One request to stop often arrives as several signals:
 
 - timeout(1) signals the command, and then the command's process group.
-- make forwards the terminal's signal.
+- make(1) forwards the terminal's signal.
 - systemd signals every process of a service.
-- `--processes` signals its nodes again.
+- The supervisor of `--processes` also signals its nodes.
 
 So signals within a second of the first count as one request. A later signal makes the process exit without a clean
 shutdown.
@@ -64,8 +64,8 @@ def has_parent() -> bool:
 
 
 def stop_with_parent(loop: asyncio.AbstractEventLoop, parent: int) -> None:
-    """Arranges for this process to get SIGTERM when its parent exits. This is needed only on systems other than Linux.
-    On Linux, `processes.py` asks the kernel to send the signal.
+    """Arranges for this process to get SIGTERM when its parent exits. This function is not needed on Linux, where
+    `processes.py` asks the kernel to send the signal.
     """
     if os.getppid() != parent:
         os.kill(os.getpid(), signal.SIGTERM)
@@ -79,8 +79,8 @@ def stop_signals() -> list[signal.Signals]:
 
 
 def leave_on_signals() -> None:
-    """Installs handlers that exit immediately on a stop signal. They are for the early phase of startup, when nothing
-    has been opened yet.
+    """Installs handlers that make the process exit immediately on a stop signal. These handlers are for the early phase
+    of startup, when nothing has been opened yet.
 
     The signals' default action is not enough, because PID 1 in a container receives only signals for which it has a
     handler.

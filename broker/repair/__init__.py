@@ -7,8 +7,8 @@ A repair has these steps:
 3. The attempt verifies the segment, and marks its damaged offsets as *holes*.
 4. It fills the holes with batches from other brokers (peers.py).
 
-`storage/damage` defines the terms, and works on the files. `comparison/` finds replicas that are intact, but have
-different records.
+`storage/damage` defines terms such as *hole*, and does the file operations. `comparison/` finds replicas that are
+intact, but have different records.
 
 Damage on one replica must never remove a committed batch from another. That would happen if a damaged leader shortened
 its log, because its followers would then truncate their logs too. So a damaged log keeps its start and its end, and

@@ -33,7 +33,7 @@ REPAIRS_KEPT: Final = 1000
 class Repair(NamedTuple):
     time_ms: int
     directory_id: Uuid | None
-    """The id of the log directory whose disk caused the repaired damage. None if the damage had another cause."""
+    """The id of the log directory whose disk caused the damage. None if the damage had another cause."""
     segment: str
 
 
@@ -45,12 +45,13 @@ class Difference(msgspec.Struct, frozen=True, gc=False):
     topic_id: Uuid
     offset: int
     hashes: dict[int, int]
-    """The hash of each broker's record at `offset` when it was last read, by broker id."""
+    """Maps each broker id to the hash of the record that was last read from that broker at `offset`."""
     found_ms: int
     search_end: int | None = None
-    """The offset up to which the log must be compared with the other replicas before the difference counts as resolved.
+    """The offset at which the search for further differences ends. This `Difference` counts as resolved only once the
+    log has been compared with the other replicas up to that offset.
 
-    None while the records at `offset` still differ.
+    None while the replicas still have different records at `offset`.
     """
     search_offsets: dict[int, int] = {}
     """How far this log has been compared with each other replica: the next offset to compare, by broker id.
@@ -121,8 +122,8 @@ class History(msgspec.Struct):
     """For each partition whose replicas have differed, the operator's latest choice of which records to keep.
 
     The backup may hold the records of a rejected replica. The backup coordinator needs the choice to detect that. It
-    may need the choice much later, for example if the backup was disabled for a while or reset to an earlier state. So
-    a choice is kept until its topic is deleted.
+    may need the choice much later, for example if the backup was disabled for a while, or was reset to an earlier
+    state. So a choice is kept until the partition's topic is deleted.
     """
 
     def recent_repairs(self, now_ms: int) -> list[Repair]:
@@ -132,7 +133,9 @@ class History(msgspec.Struct):
         self.repairs = [*self.recent_repairs(repair.time_ms), repair][-REPAIRS_KEPT:]
 
     def is_failing(self, directory_id: Uuid | None, now_ms: int) -> bool:
-        """Whether this directory has needed so many repairs within a day that its disk should be replaced."""
+        """Whether a log directory's disk should be replaced, because the directory has needed too many repairs within a
+        day.
+        """
         recent = self.recent_repairs(now_ms) if directory_id is not None else ()
         faults = Counter(each.segment for each in recent if each.directory_id == directory_id)
         return faults.total() >= FAULTS_PER_DISK_MAX or max(faults.values(), default=0) >= FAULTS_PER_SEGMENT_MAX

@@ -7,8 +7,8 @@ A *hole* is a range of damaged or missing offsets. How it is filled depends on t
   replace the damaged bytes only if they have exactly the same size. Otherwise the log's closed segments are merged with
   those of an in-sync replica (storage/damage/segment_merge.py).
 
-Disk access runs in a separate lane of the executor, while the log stays in use. Any step can therefore find that the
-log has changed, and raise LogChangedError.
+Disk access runs in the background, and the log stays in use meanwhile. Any step can therefore find that the log has
+changed, and raise LogChangedError.
 """
 
 from __future__ import annotations
@@ -50,8 +50,8 @@ SYNC_TIMEOUT_S: Final = 30.0
 COMPARED_BATCHES_MAX: Final = 8
 PAUSE_S: Final = 0.2
 STEPS_PER_JOB: Final = 8
-"""How many steps of a segment's verification run in one executor call. If each call verified only a megabyte, the
-overhead of the calls would be a quarter of the CPU time.
+"""The number of segment verification steps to run in one executor call. With only a megabyte of data per call, the
+overhead of the calls would take a quarter of the CPU time.
 """
 
 OnRead = Callable[[int], Awaitable[None]]
@@ -79,8 +79,8 @@ class LogRepair:
         self._lane = manager.executor.lane(f"{replica.log.log_dir}:scrub")
         self._verifier = LogVerifier(replica.log, bypasses_cache=True)
         self.difference: OtherRecordsError | None = None
-        """Set if this attempt has found intact batches whose records differ from another replica's. A repair never
-        replaces such batches.
+        """Set if this check or repair has found intact batches whose records differ from another replica's. A repair
+        never replaces such batches.
         """
 
     def _end_of(self, segment: Segment) -> int:
@@ -127,8 +127,8 @@ class LogRepair:
     async def verify(
         self, segment: Segment, on_read: OnRead | None = None, digests: DigestBuilder | None = None
     ) -> SegmentReport:
-        """Reads a segment from the disk and reports its damage, without changing anything. `on_read` is called with the
-        number of bytes read, and may pause.
+        """Reads a segment from the disk and reports its damage, without changing anything. After each read, `on_read`
+        is awaited with the number of bytes read, so it can slow the reading down.
         """
         size, end_offset = await self._change(segment, lambda: (segment.size, self._end_of(segment)))
         steps = self._verifier.steps(segment, size, end_offset, digests)
@@ -173,8 +173,8 @@ class LogRepair:
                 await self._fill(segment, await self._lane.run(widen_gaps, segment, report.doubts), peers)
 
     async def _compare_doubts(self, segment: Segment, doubts: Sequence[Defect], peers: Peers) -> None:
-        """Compares the committed batches in the suspicious parts of a segment (`doubts`) with an in-sync replica. If
-        the records differ, the error is stored in `self.difference`.
+        """Compares the committed batches in the suspicious parts of a segment (`doubts`) with an in-sync replica's
+        records. If the records differ, the error is stored in `self.difference`.
 
         The comparison works even if the other replica has split the records into batches differently.
         """
@@ -190,7 +190,7 @@ class LogRepair:
 
     async def _close(self, segment: Segment) -> None:
         """Rolls the log if `segment` is the active segment, and syncs the log. If a damaged segment stayed unsynced,
-        recovery after a crash would take the damage for a torn write, and delete all later records.
+        recovery after a crash would mistake the damage for a torn write, and delete all later records.
         """
         log = self._log
         clock = self._manager.clock
@@ -199,8 +199,8 @@ class LogRepair:
             raise LogChangedError
 
     def _set_holes(self, segment: Segment, holes: Sequence[Defect]) -> None:
-        """Records the segment's damaged or missing offset ranges. If the segment's file has vanished, an empty segment
-        replaces it.
+        """Tells the log which offset ranges of the segment are damaged or missing. If the segment's file has vanished,
+        an empty segment replaces it.
         """
         log = self._log
         if not holes or holes[0].evidence is not Evidence.LOST_SEGMENT:
@@ -245,7 +245,8 @@ class LogRepair:
     async def compare_gap(self, peers: Peers) -> None:
         """Checks whether other replicas have the same gap in their offsets as this log.
 
-        A gap that other replicas share may come from compaction. Such a gap is no longer reported as missing records.
+        A gap that other replicas share may come from compaction. If the check confirms the gap, the log stops reporting
+        those offsets as missing.
         """
         log = self._log
         gap = self._log.missing
@@ -267,7 +268,7 @@ class LogRepair:
     # Filling.
 
     async def fill_holes(self, peers: Peers) -> str:
-        """Replaces the log's damaged or missing records with those of other replicas.
+        """Replaces the log's damaged or missing records with copies from other replicas.
 
         Returns the reason why some records remain damaged, or an empty string if all were repaired.
         """
@@ -330,7 +331,8 @@ class LogRepair:
     def _has_expected_epoch(self, batch: RecordBatch) -> bool:
         """Whether a fetched batch agrees with this log's leader epochs.
 
-        A batch that disagrees is useless as a replacement, because the next check would report it as suspect.
+        A batch that disagrees is useless as a replacement, because the next check of the segment would report it as
+        suspect.
         """
         epochs = self._log.leader_epochs
         return batch.magic < CURRENT_MAGIC or not epochs.contradict(batch.last_offset, batch.partition_leader_epoch)
@@ -347,7 +349,7 @@ class LogRepair:
     async def _fill(self, segment: Segment, defects: Sequence[Defect], peers: Peers) -> str:
         """Replaces the segment with a copy in which the damaged parts (`defects`) are filled from other replicas.
 
-        The segment is left unchanged if no part can be filled, or if its offset gaps may come from compaction.
+        The segment is left unchanged if no part can be filled, or if the gaps in its offsets may come from compaction.
 
         Returns an error message if the batches for a part could not be fetched, and otherwise an empty string. If
         several parts fail, only the last message is returned.
@@ -465,8 +467,8 @@ class LogRepair:
 
     @asynccontextmanager
     async def _replacing(self, segment: Segment) -> AsyncIterator[SegmentCopy]:
-        """Yields an empty replacement for the segment, which the caller fills. Afterwards, this verifies the
-        replacement and swaps it into the log.
+        """Yields an empty replacement segment for the caller to fill. Afterwards, this verifies the replacement and
+        swaps it into the log in place of `segment`.
         """
         log = self._log
         clock = self._manager.clock

@@ -1,5 +1,5 @@
-"""Replaces a follower's log with a fresh copy from the leader (`recopy.py`) if the follower has missed tombstones. That
-happens when the leader removes tombstones before the follower has fetched them.
+"""Replaces a follower's log with a fresh copy from the leader (`recopy.py`) if the follower has missed tombstones. A
+follower misses tombstones if the leader removes them before the follower has fetched them.
 
 Logs are copied one at a time, and failures are retried.
 """
@@ -35,8 +35,8 @@ class OutdatedLogs:
         self._retries: dict[Replica, _Retry] = {}
 
     async def copy_all(self) -> None:
-        """Replaces each log that has missed tombstones with a fresh copy from its leader. After a failed attempt, a log
-        is skipped until its backoff ends. Call this periodically.
+        """Recopies from the leader each log that has missed tombstones. After a failed attempt, a log is skipped until
+        its backoff ends. Call this periodically.
         """
         manager = self._manager
         outdated = manager.removed_tombstones.outdated

@@ -69,13 +69,13 @@ class Peers:
         For each part of the range, the brokers in `ids` are asked in order. Without `allows_gaps`, every offset must be
         fetched, or NoSourceError is raised. With `allows_gaps`, the result may leave out offsets in three cases:
 
-        - The log is not compacted, and every broker in `ids` lacks the offsets. Every broker is asked, because a single
-          broker may have lost the records.
+        - The log is not compacted, and every broker in `ids` lacks the offsets. Every broker is asked, because the
+          records may be lost on only some brokers.
         - The log is compacted, and the first broker in `ids` lacks the offsets. Such gaps are normal after compaction.
         - The other replicas are damaged at these offsets too. The offsets are then yielded as a `range`.
 
-        In a compacted log, batches from several replicas should not be mixed. So a later broker is asked only for
-        offsets at which the earlier brokers' logs are damaged.
+        In a compacted log, batches from several replicas should not be mixed. So a broker later in `ids` is asked only
+        for offsets at which the earlier brokers' logs are damaged.
 
         If offsets cannot be fetched for any other reason, NoSourceError is raised.
         """
@@ -161,8 +161,8 @@ class Peers:
         return good
 
     def _usable(self, records: Buffer, offset: int, end_offset: int, allows_gaps: bool) -> list[RecordBatch]:
-        """Returns the batches at the start of a fetch response that a repair can use. They must be intact, lie between
-        `offset` and `end_offset`, and agree with the local log's leader epochs.
+        """Returns a fetch response's batches up to the first one that a repair cannot use. A usable batch must be
+        intact, lie between `offset` and `end_offset`, and agree with the local log's leader epochs.
 
         There is one exception. If the other broker's log skips all the wanted offsets, the response begins at or after
         `end_offset`. The result is then just the response's first batch, so that the caller can see the gap.
@@ -209,7 +209,7 @@ class Peers:
         self, broker_id: int, offset: int, max_bytes: int, leader_epoch: int = -1
     ) -> FetchResponse.PartitionData:
         """Sends one Fetch to a broker, within the replication quota. Raises NoSourceError for any error. If
-        `leader_epoch` is given, it is also an error if the broker is in a different epoch.
+        `leader_epoch` is given, the fetch fails unless the broker is in that epoch.
         """
         manager = self._manager
         name = self._replica.topic_partition

@@ -1,4 +1,5 @@
-"""Fetches a fresh copy of a follower's log from the leader, next to the old log, and then swaps the two.
+"""Replaces a follower's log with a fresh copy from the leader. The copy is built next to the old log, and then the two
+logs are swapped.
 
 There are two kinds of copy:
 
@@ -13,7 +14,8 @@ An election may still need the old log. So the swap waits until the copy is sync
 watermark. After the swap, the old log is kept as a stray log if its records differ from another replica's. Otherwise
 the old log is deleted.
 
-The copy's folder is named like a deleted log, so the next start of Barnabas or Apache Kafka removes an unfinished copy.
+The copy's folder is named like the folder of a deleted log, so the next start of Barnabas or Apache Kafka removes an
+unfinished copy.
 """
 
 from __future__ import annotations
@@ -162,8 +164,8 @@ class DifferentLogRecopy(LogRecopy):
     its old log meanwhile, so the ISR does not shrink, and writes with acks=all continue.
 
     The copy can fetch only committed records. But the follower may already have acknowledged later records, and the
-    leader relies on it to keep them. So at the end the follower pauses fetching, and appends those later records from
-    its old log to the copy.
+    leader relies on the follower to keep those records. So at the end the follower pauses fetching, and appends those
+    later records from its old log to the copy.
 
     Only records that arrived after the copying began are taken from the old log. They came from the current leader in
     the current epoch, so they cannot differ from the leader's records.
@@ -173,8 +175,8 @@ class DifferentLogRecopy(LogRecopy):
         super().__init__(manager, replica, replace_log)
         self._known_offset = known_offset
         self._doubtful_end = self._old.log_end_offset
-        """The old log's end offset when the copy began. Below it, the old log's records may differ from the
-        leader's.
+        """The old log's end offset when the copying began, lowered if that log is later truncated. Below this offset,
+        the old log's records may differ from the leader's.
         """
         self._waiting_since_s: float | None = None
 

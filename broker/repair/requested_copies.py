@@ -1,7 +1,7 @@
-"""Runs the copies that `barnabas cluster keep-replica` requests, one at a time.
+"""Runs the log copies that `barnabas cluster keep-replica` requests, one at a time.
 
-With that command, the operator chooses whose records to keep after replicas have diverged. The chosen replica becomes
-the leader, and the brokers get a request:
+With that command, the operator chooses which replica to keep after a partition's replicas have diverged. The chosen
+replica becomes the leader. The command then asks the brokers to do the following:
 
 - A follower replaces its log with a copy of the leader's (`recopy.py`).
 - The leader of a tiered partition compares its log with tiered storage. If records may be missing from tiered storage,

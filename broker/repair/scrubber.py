@@ -2,9 +2,9 @@
 repair service.
 
 Internal topics come first. An unfinished pass over the segments resumes after a restart. If a segment cannot be read,
-the scrubber skips it and reports the log as not fully checked. The report stays until a later pass has read the whole
-log. While reading, the scrubber also computes digests of the records. The package `comparison/` uses these digests to
-compare the replicas.
+the scrubber skips it and reports the log as not fully checked. The log is reported that way until a later pass has read
+the whole log. While reading, the scrubber also computes digests of the records. The package `comparison/` uses these
+digests to compare the replicas.
 """
 
 from __future__ import annotations
@@ -33,11 +33,13 @@ from storage.readable_log import floor_of
 logger = logging.getLogger(__name__)
 
 FIRST_DELAY_S: Final = 600.0
-"""The delay before the first scrub. A node that has just started has other work, and most test nodes stop sooner."""
+"""The delay before the first scrub. A node that has just started has other work, and most test nodes stop before this
+delay is over.
+"""
 STORE_INTERVAL_S: Final = 60.0
 SEGMENT_COST_BYTES: Final = 64 << 10
-"""The number of bytes that a scrub counts against its rate limit for opening a segment. This way, the reads of
-thousands of small segments are spread out too.
+"""For a scrub's rate limit, opening a segment counts as reading this many bytes. This way, the reads of thousands of
+small segments are spread out too.
 """
 ATTEMPTS_MAX: Final = 5
 
@@ -72,7 +74,7 @@ class Scrubber:
         self._read_bytes = self._total_bytes = self._unchecked = 0
         self._coverage = Coverage()
         self._last_read: tuple[str, int] | None = None
-        """The topic and partition of the log that the running scrub has finished most recently."""
+        """The last partition that the running scrub has finished, as (topic, partition number)."""
 
     @property
     def _is_running(self) -> bool:
@@ -120,8 +122,8 @@ class Scrubber:
                 self.start(None)
 
     def start(self, bytes_per_second: int | None) -> None:
-        """Starts a new scrub of all logs at the rate `bytes_per_second`, where 0 means no limit. If the rate is None,
-        starts or resumes the scheduled scrub instead.
+        """Starts a new scrub of all logs at the rate `bytes_per_second`, where 0 means no limit. If `bytes_per_second`
+        is None, starts or resumes the scheduled scrub instead.
         """
         history = self._history.content
         if self._task is not None:
@@ -142,7 +144,7 @@ class Scrubber:
         """Whether a scrub is running here and has not finished the partition `name` yet.
 
         To compare the replicas, a scrub on another broker asks this broker for the partition's digests. If the local
-        scrub has yet to compute them, this broker may tell the other broker to ask again later. All brokers read the
+        scrub has not computed the digests yet, the other broker may be told to ask again later. All brokers read the
         partitions in the same order, so two scrubs never wait for each other.
         """
         return self._is_running and (self._last_read is None or _order(*name) > _order(*self._last_read))

@@ -41,7 +41,7 @@ RETRY_MAX_S: Final = 30.0
 ATTEMPTS_AT_ONCE: Final = 4
 READS_PER_SURVEY: Final = 8
 DIFFERENCES_LISTED: Final = 400
-"""The most differences between replicas that a status response lists. More would not fit in the response."""
+"""The maximum number of replica differences in one status response. More would not fit."""
 RECHECK_BYTES_PER_S: Final = 8 << 20
 """Limits the disk reads for a segment that readers keep reporting as damaged.
 
@@ -61,13 +61,13 @@ class _Case:
     failures: int = 0
     problem: str = ""
     is_local_problem: bool = False
-    """Whether the repair fails for a reason local to this broker, so that another replica would be a better leader."""
+    """Whether the repair fails for a reason local to this broker. If so, another replica would be a better leader."""
     has_resigned: bool = False
 
 
 def _has_impossible_epoch(replica: Replica) -> bool:
-    """Whether a follower's log has a leader epoch above the partition's current one. The leader then rejects the
-    follower's fetches.
+    """Whether a follower's log has a leader epoch above the partition's current leader epoch. The leader then rejects
+    the follower's fetches.
 
     The cause is either a log from a diverged history, or a damaged epoch field, which no checksum covers.
     """
@@ -75,7 +75,7 @@ def _has_impossible_epoch(replica: Replica) -> bool:
 
 
 def _describe_accepted(log: Log) -> str:
-    """Describes the lost offset ranges that the broker has given up repairing. The log continues without these ranges.
+    """Describes the offset ranges that the broker has accepted as lost. The log continues without these ranges.
 
     Ranges below the log start offset are left out.
     """
@@ -126,8 +126,7 @@ class RepairService:
         self._gaps: set[tuple[TopicPartition, int]] = set()
         self._missing: dict[str, str] = {}
         self.differences: dict[Replica, int] = {}
-        """The suspected differences between this broker's replicas and those of other brokers, as an offset per
-        replica.
+        """For each local replica that seems to differ from another broker's replica, the offset of the difference.
 
         A repair adds an entry when two replicas seem to hold different records at one offset, although neither record
         is damaged. The `comparison` package then reads the record from both replicas. If that confirms the difference,
@@ -185,8 +184,8 @@ class RepairService:
             case.attempt = self._loop.create_task(self._attempt(replica, case))
 
     async def wait_for_attempts(self) -> int:
-        """Waits until each requested check for damage has been attempted. Returns the number of replicas whose checks
-        have failed.
+        """Waits until each requested damage check has been attempted. Returns the number of replicas whose checks have
+        failed.
         """
         # An attempt that `stop` has cancelled stays in its case.
         while not self._is_stopped and (
@@ -200,7 +199,8 @@ class RepairService:
         return sum(bool(each.suspects) for each in self._cases.values())
 
     async def survey(self) -> None:
-        """Looks for replicas that need a check or a repair, and updates the reports. Call this periodically.
+        """Looks for replicas that need a check or a repair, and updates the problems that `doctor` shows. Call this
+        periodically.
 
         It schedules repairs for the logs that were found damaged when they were loaded. It also checks the batches at
         which followers or consumers have stopped. A broker sends batches without verifying them, so a stuck reader may
@@ -362,8 +362,8 @@ class RepairService:
         return self._history.content.is_failing(directory.id, self._manager.clock.wall_ms())
 
     def _place_leadership(self, replica: Replica, case: _Case) -> None:
-        """Hands the leadership to another replica while this broker cannot repair its damaged records. After the
-        repair, this replica may lead again.
+        """Hands the leadership to another replica while this broker cannot repair `replica`. After the repair,
+        `replica` may lead again.
 
         Kafka has no request with which a leader resigns from one partition. Instead, the broker assigns the replica to
         Kafka's special LOST directory, so that the controller treats the replica as offline. The broker does this only

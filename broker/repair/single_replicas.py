@@ -4,7 +4,7 @@ start or at its end (storage/damage/lost_ends.py).
 A loss at the end is accepted only while the node starts. Consumer offsets and transactions may refer to the lost
 records, and must then be adjusted. The broker's registration triggers that adjustment:
 
-1. In its registration, the broker lists its complete logs (broker/node/run_state.py).
+1. In its registration, the broker lists the logs that have lost no records (broker/node/run_state.py).
 2. A log that has lost its end is not on that list, so the controller records a data loss.
 3. The coordinators adjust transactions and consumer offsets, as they do after a power failure.
 """
@@ -37,7 +37,7 @@ def may_accept_loss(topic: str, replicas: tuple[int, ...], node_id: int, *, is_t
 
 
 def find_lost_ends(directories: LogDirectories) -> dict[Log, range]:
-    """Returns the loaded logs that lack their last segments, each with its lost offsets. Blocks on the disk."""
+    """Returns the lost offset range of each loaded log that lacks its last segments. Blocks on the disk."""
     found = {}
     for directory in directories.online:
         high_watermarks = directories.read_high_watermarks(directory)

@@ -1,5 +1,5 @@
-"""Chooses the replicas from which a compacted log is repaired, by comparing how many of the damaged records each one
-can supply.
+"""Chooses the replicas from which a compacted log is repaired. The replicas are ranked by how many of the damaged
+records they can supply.
 """
 
 from __future__ import annotations
@@ -15,7 +15,8 @@ class Content(NamedTuple):
     """How many records a replica has in an offset range, and how much of the range it can read.
 
     Instances compare as tuples, and the greater one is the better source for a repair. An intact replica ranks above a
-    damaged one. If that is a tie, the replica with more records ranks higher, because the other may have lost some.
+    damaged one. If both are intact or both are damaged, the replica with more records ranks higher, because the other
+    may have lost records.
     """
 
     is_intact: bool
@@ -32,7 +33,7 @@ class Source(NamedTuple):
     of_log: Content
     broker_id: int
     compacted_holes: list[Defect]
-    """The damaged offset ranges of the local log in which the source has fewer records than offsets.
+    """The offset ranges that are damaged in the local log, and in which the source has fewer records than offsets.
 
     The source has probably compacted these ranges.
     """

@@ -1,8 +1,8 @@
 """The partitions that this broker hosts. Start with `replica.py`.
 
-    replica_manager.py  all replicas; publisher.py applies metadata changes to it
+    replica_manager.py  all replicas; publisher.py applies metadata changes to them
     replica.py          one partition: its log, its role, its delayed requests
-    partition.py        leadership, ISR (shrink and expand) and high watermark; pure
+    partition.py        leadership, ISR (shrink and expand) and high watermark; does no I/O
     leader/             reads for fetches, fetch sessions, the purgatory, ISR changes
     follower/           replica fetchers
     directories/        log directories: flushes, retention, moves, slow and failed disks

@@ -17,7 +17,7 @@ from protocol.errors import StorageError
 
 R = TypeVar("R")
 R_contra = TypeVar("R_contra", contravariant=True)
-"""`R` and `R_contra` stand for `Replica`, which cannot be imported here because its module imports this one."""
+"""`R` and `R_contra` stand for `Replica`. Importing that class here would create an import cycle."""
 
 
 class ReplicaHost(Protocol[R]):
@@ -61,7 +61,7 @@ class ReplicaHost(Protocol[R]):
 
 
 class IdleReader(Protocol):
-    """A fetch session's entry for a partition in which the consumer or follower has nothing new to read.
+    """A fetch session's entry for a partition that has nothing new for the consumer or follower to read.
 
     The session's fetches skip this broker's replica of the partition until `wake` is called.
     """
@@ -70,7 +70,7 @@ class IdleReader(Protocol):
         """Makes the session's fetches read the replica again, instead of skipping it.
 
         A fetch of the session may be waiting for data right now. That fetch starts to watch the replica as well.
-        `has_records` says that the replica already has new records, so the waiting fetch may be able to complete at
+        `has_records` means that the replica already has new records, so the waiting fetch may be able to complete at
         once.
         """
 
@@ -79,7 +79,8 @@ class IdleReader(Protocol):
     def on_high_watermark(self) -> None: ...
 
     def note_fetches(self) -> None:
-        """Updates the replica's fetch counter with the fetches that have skipped the replica since the previous call.
+        """Counts the fetches that have skipped the replica since the previous call, and adds them to the replica's
+        fetch counter.
 
         Such fetches do not update the counter themselves. If they came from a follower, this method also updates that
         follower's last fetch times.

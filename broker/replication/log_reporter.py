@@ -1,7 +1,7 @@
 """Reports this broker's log end offsets to the controller, for partitions that have no leader.
 
-This is a metadata publisher, which must run after `ReplicaPublisher`. `broker/controller/longest_log.py` uses the
-reports.
+`LogReporter` is a metadata publisher, and must run after `ReplicaPublisher`. `broker/controller/longest_log.py` uses
+the reports.
 """
 
 from __future__ import annotations
@@ -70,10 +70,9 @@ class LogReporter:
         return LogReports(self._time_ms(), logs) if logs else None
 
     def _time_ms(self) -> int:
-        """Returns the wall-clock time for a report of log end offsets to the controller.
+        """Returns the wall-clock timestamp to put in this broker's report of its log end offsets.
 
-        A machine without a clock battery may boot with a time in the past. So the result is never earlier than these
-        times:
+        After a boot, the clock may be behind if it has no battery. So the result is never earlier than these times:
 
         - the timestamp of the newest record in this broker's coordinator logs;
         - the time of the latest leader election that may have lost records, in any partition.

@@ -40,8 +40,8 @@ NEVER_S: Final = float("-inf")
 DISK_FULL_MAX_BYTES: Final = 0
 """The special `partition_max_bytes` that a follower sends when its disk is too full for the partition's records.
 
-A leader still answers such a fetch with one batch and the partition's offsets. A Barnabas leader also tries to remove
-the follower from the ISR at once, so that producers need not wait for it.
+The leader's response to such a fetch still contains the partition's offsets and one batch. A Barnabas leader also tries
+to remove the follower from the ISR at once, so that producers need not wait for that follower.
 """
 JOIN_WAIT_S: Final = 0.25
 """How long the high watermark normally waits for a follower that is about to join the ISR. The wait is counted from
@@ -129,10 +129,11 @@ class FollowerState:
         self.round_s = 0.0
 
     def join_deadline_s(self, wait_max_s: float) -> float:
-        """Returns the time until which the high watermark waits for this follower, which is about to join the ISR.
+        """Returns when the high watermark stops waiting for this follower to join the ISR.
 
-        The wait is a multiple of the time between the follower's fetches, and at most `wait_max_s`. The shorter of the
-        last two intervals is used, because a single long interval is more likely an outage than the normal pace.
+        The wait is a multiple of the interval between the follower's fetches. The shorter of the last two intervals is
+        used, because a single long interval is more likely an outage than the normal pace. The wait is at least
+        `JOIN_WAIT_S`, but never more than `wait_max_s`.
         """
         wait_s = max(JOIN_WAIT_S, JOIN_WAIT_ROUNDS * min(self.round_s, self.previous_round_s))
         return self.last_caught_up_s + min(wait_s, wait_max_s)
@@ -219,7 +220,7 @@ class Partition:
         self.has_enough_in_sync = False
         """Whether the ISR is large enough to accept an append with acks=all."""
         self.acknowledgement = ErrorCode.NONE
-        """The error code that an append with acks=all gets when the high watermark passes it: NONE, or
+        """The result of an append with acks=all, once the high watermark has passed the appended records: NONE, or
         NOT_ENOUGH_REPLICAS_AFTER_APPEND if the ISR is too small.
         """
 
@@ -258,8 +259,10 @@ class Partition:
         return self.is_leader and not self.has_enough_in_sync
 
     def become_leader(self, registration: PartitionRegistration, log_end_offset: int, now_s: float) -> bool:
-        """Makes this replica the leader, with the partition state that the controller committed. Returns True for a new
-        leader epoch, which the caller must record as starting at `log_end_offset`. A stale registration is ignored.
+        """Makes this replica the leader, with the partition state that the controller committed.
+
+        Returns True if the leader epoch is new. The caller must then record that this epoch starts at `log_end_offset`.
+        A stale registration is ignored.
         """
         if registration.partition_epoch < self.partition_epoch:
             return False
@@ -287,8 +290,10 @@ class Partition:
         return is_new_epoch
 
     def become_follower(self, registration: PartitionRegistration) -> bool:
-        """Makes this replica a follower, with the partition state that the controller committed. Returns True for a new
-        leader epoch, in which the log must be compared with the leader's. A stale registration is ignored.
+        """Makes this replica a follower, with the partition state that the controller committed.
+
+        Returns True if the leader epoch is new. The local log must then be compared with the leader's log. A stale
+        registration is ignored.
         """
         if registration.partition_epoch < self.partition_epoch:
             return False
@@ -313,8 +318,8 @@ class Partition:
         }
 
     def _set_isr(self, isr: tuple[int, ...]) -> None:
-        """Applies an ISR that the controller has committed. The high watermark stops waiting for a removed follower
-        until that follower has caught up again.
+        """Applies an ISR that the controller has committed. If a follower has left the ISR, the high watermark ignores
+        that follower until it has caught up again.
         """
         for broker_id in self.isr:
             if broker_id not in isr and broker_id in self.followers:
@@ -345,7 +350,8 @@ class Partition:
         self, own_end_offset: int, now_s: float, join_wait_max_s: float, is_eligible: IsEligible
     ) -> int | None:
         """Returns the offset to which the high watermark may advance, or None if the ISR is below its minimum size.
-        `own_end_offset` is the leader's log end offset, or its synced offset with flush.messages=1.
+
+        `own_end_offset` is the leader's log end offset. With flush.messages=1, it is the end of the synced records.
         """
         if not self.has_enough_in_sync:
             return None
@@ -416,7 +422,8 @@ class Partition:
         return (*self.isr, follower.broker_id)
 
     def shrunk_isr(self, leader_end_offset: int, now_s: float, lag_max_s: float) -> tuple[int, ...] | None:
-        """Returns the ISR to propose without the lagging followers, or None if none lags or a proposal is pending."""
+        """Returns the ISR to propose in order to remove the lagging followers. Returns None if no follower lags, or if
+        another proposal is pending."""
         if self.proposed_isr is not None or not self.is_leader:
             return None
         in_sync = tuple(
@@ -428,8 +435,8 @@ class Partition:
         return in_sync if len(in_sync) < len(self.isr) else None
 
     def isr_without_full(self, follower: FollowerState) -> tuple[int, ...] | None:
-        """Returns a new ISR to propose, without `follower`, whose disk is full. Returns None if the follower cannot be
-        removed now.
+        """Returns the ISR to propose in order to remove a follower whose disk is full. Returns None if the follower
+        cannot be removed now.
 
         The follower is not removed if the ISR would fall below min.insync.replicas. Such a small ISR rejects writes
         with acks=all, so producers would gain nothing. Instead, the follower stays in the ISR for

@@ -1,5 +1,5 @@
-"""Applies metadata changes to this broker's replicas: creates, deletes and configures logs, and makes them leaders or
-followers.
+"""Applies metadata changes to this broker's replicas: creates, deletes and configures their logs, and makes the
+replicas leaders or followers.
 
 This is one of the metadata publishers, which get each metadata change in turn. The next publisher gets a change only
 after this one has finished three steps:
@@ -16,7 +16,7 @@ In these cases a log is not deleted, but renamed as *stray*, which keeps its fil
   copy of those records.
 
 On a full disk, creating a log is retried every second (`retry_creation`), and clients get KAFKA_STORAGE_ERROR
-meanwhile. Kafka treats a full disk as a failed directory. Creation is also retried while a user's own folder has the
+meanwhile. Kafka treats a full disk as a failed directory. Creation is also retried while an unrelated folder has the
 name that the log needs.
 
 A missing log is normally created empty. But in these cases its records may still exist, so the replica stays offline
@@ -70,12 +70,12 @@ from storage.log_setup import is_damaged_topic_id
 logger = logging.getLogger(__name__)
 
 CHANGED_AT_ONCE: Final = 64
-"""The most replicas that get new roles or settings at once, without yielding to the event loop.
+"""The maximum number of replicas that get new roles or settings at once, without yielding to the event loop.
 
 A change that affects more replicas is applied in time slices.
 """
 SCANNED_AT_ONCE: Final = 500
-"""The most changed partitions that the publisher scans at once, without yielding to the event loop.
+"""The maximum number of changed partitions that the publisher scans at once, without yielding to the event loop.
 
 The scan finds the partitions that have a replica on this broker. If more partitions have changed, the scan runs in time
 slices.
@@ -93,7 +93,9 @@ ELECT_ANOTHER: Final = (
 
 
 AssignDirectory = Callable[[Uuid, int, Uuid], None]
-"""A callback that reports a replica's log directory, with the arguments topic id, partition and directory id."""
+"""A callback that reports which log directory holds a replica. Its arguments are (topic id, partition, directory
+id).
+"""
 
 
 class _LocalPartition(NamedTuple):
@@ -149,8 +151,8 @@ class ReplicaPublisher:
         self._lock = asyncio.Lock()
         """The lock that is held while logs are created, deleted or replaced."""
         self._to_retry: dict[TopicPartition, Uuid] = {}
-        """The partitions whose logs must still be created, with their topic ids. Creating them has failed, for example
-        because the disk is full or a user's folder has the log's name.
+        """The partitions whose logs must still be created, with their topic ids. The logs could not be created so far,
+        for example because the disk is full or an unrelated folder has a log's name.
         """
         self._settings: dict[tuple[tuple[str, str], ...], TopicSettings] = {}
         """A cache of resolved topic settings, keyed by the topic's overrides. Most topics have the same overrides."""
@@ -325,7 +327,7 @@ class ReplicaPublisher:
         return [image for image in map(self._image.topics.by_name.get, topics) if image is not None]
 
     def _replicas_of(self, topics: Iterable[TopicImage]) -> Iterator[Replica | None]:
-        """Yields this broker's replica for each partition of the topics, or None where it has no replica."""
+        """For each partition of the topics, yields this broker's replica, or None if the broker has no such replica."""
         for topic in topics:
             for partition in topic.partitions:
                 yield self._manager.find(topic.name, partition)
@@ -356,8 +358,8 @@ class ReplicaPublisher:
                 fetchers.follow(replica)
 
     def _host_existing(self, wanted: _LocalPartition) -> bool:
-        """Makes this broker the partition's leader or follower, if its log already exists. Returns False if the log has
-        to be created first.
+        """Makes this broker the partition's leader or follower, if the partition's log already exists. Returns False if
+        the log has to be created first, and True otherwise, even if the partition stays offline.
         """
         name = wanted.topic_partition
         replica = self._manager.find(*name)
@@ -593,11 +595,11 @@ class ReplicaPublisher:
     # Deleted and stray logs.
 
     def _is_side_of_difference(self, name: TopicPartition, topic_id: Uuid) -> bool:
-        """Whether a replica was reassigned away from this broker while its records are known to differ from another
-        replica's.
+        """Whether a replica was reassigned away from this broker while the replica's records are known to differ from
+        those of another replica.
 
-        This broker must then keep the log, because the operator may still want its records. The result is False if the
-        operator has allowed the deletion (`Replica.discardable_epoch`).
+        This broker must then keep the log, because the operator may still want the records in it. The result is False
+        if the operator has allowed the deletion (`Replica.discardable_epoch`).
         """
         manager, key = self._manager, (topic_id, name.partition)
         replica = manager.find_by_id(*key)

@@ -55,7 +55,9 @@ class RemoteReader(Protocol):
     """
 
     async def read(self, replica: Replica, offset: int, max_bytes: int, *, is_read_committed: bool) -> RemoteRecords:
-        """Reads from the batch that has the offset, up to the high watermark or the last stable offset."""
+        """Reads batches, starting with the one that contains `offset`. The read goes no further than the high watermark
+        or, with `is_read_committed`, the last stable offset.
+        """
         ...
 
     async def offset_for_timestamp(self, replica: Replica, timestamp: int) -> TimestampAndOffset | None:
@@ -66,14 +68,14 @@ class RemoteReader(Protocol):
 
     def tiered_end_offset(self, replica: Replica) -> int | None:
         """Returns the first offset that is not in remote storage yet, or None if nothing has been uploaded. Raises
-        ApiError while that is unknown.
+        ApiError until the metadata of the remote segments has been loaded.
         """
         ...
 
 
 class RemoteFetches(Protocol):
-    """Runs the reads from remote storage for Fetch requests. A read continues after its request has returned, and a
-    later request picks up the result.
+    """Runs the reads from remote storage for Fetch requests. If a request is answered before its read has finished, the
+    read continues, and a later request picks up the result.
     """
 
     @property
@@ -126,17 +128,19 @@ class RemoteTier(Protocol):
     def fetches(self) -> RemoteFetches: ...
 
     def apply_local_retention(self, replica: Replica) -> None:
-        """Deletes the local segments that are past local retention, after checking their copies in remote storage."""
+        """Deletes the local segments that are past local retention. Each segment's copy in remote storage is checked
+        first.
+        """
         ...
 
     async def compare_copies(self, replica: Replica, offset: int) -> ComparedCopies:
-        """Compares the local records with their copies in remote storage, after replicas were found to differ at the
-        offset. Raises ApiError, DecodeError, OSError or StorageError.
+        """Compares the local records with their copies in remote storage, after a difference between replicas was found
+        at `offset`. Raises ApiError, DecodeError, OSError or StorageError.
         """
         ...
 
     async def remote_prefix(self, replica: Replica, leader_id: int, leader_epoch: int, log: Log) -> RemotePrefix | None:
-        """Returns the first part of the leader's log, which is in remote storage. A follower skips this part, and
+        """Returns the first part of the leader's log: the part in remote storage. A follower skips this part, and
         fetches only the later records.
 
         Returns None if the leader's local log has all records that the follower still needs.

@@ -1,8 +1,8 @@
-"""Remembers for each log the offset up to which compaction has removed tombstones or transaction markers.
+"""Remembers the offset up to which compaction has removed each log's tombstones or transaction markers.
 
 A follower that never copies a tombstone keeps the deleted key forever. Likewise, a follower that misses a marker never
-learns that the transaction has ended. Compaction therefore keeps both while a replica is out of sync. But a replica can
-also fall behind after they were removed, for example when its disk is restored from a snapshot.
+learns that the transaction has ended. Compaction therefore keeps tombstones and markers while a replica is out of sync.
+But a replica can also fall behind after their removal, for example when its disk is restored from a snapshot.
 
 So whenever a follower fetches from below the stored offset, the leader includes that offset in its response. The
 follower's reaction depends on its own log:
@@ -45,13 +45,13 @@ class _Removal(msgspec.Struct, frozen=True, array_like=True, gc=False):
     end_offset: int
     leader_epoch: int
     """The partition's leader epoch when the tombstones were removed. After an unclean election, a later epoch may have
-    new records at the same offsets, and the removal does not apply to those."""
+    new records at the same offsets, and the removal does not apply to the new records."""
     is_copied: bool
     """Whether the follower is still copying this log from scratch, and began after the tombstones were removed.
 
-    Normally, a follower must copy the log again if its log ends below `end_offset`. The follower may have an old record
-    for a key, and will never get the tombstone for that key. But if this flag is set, the follower has never fetched
-    such old records, and so may continue.
+    Normally, a follower must copy the log again if its log ends below `end_offset`. The reason is that the follower may
+    have an old record for a key, and will never get the tombstone for that key. But if this flag is set, the follower
+    has never fetched such old records, and so may continue.
     """
 
 
@@ -60,8 +60,8 @@ def _key(replica: Replica) -> _Key:
 
 
 class RemovedTombstones:
-    """Stores for each log the offset up to which tombstones were removed. One file covers all log directories, so that
-    a log's entry stays valid when the log moves to another directory.
+    """Stores the offset up to which each log's tombstones were removed. One file covers all log directories, so that a
+    log's entry stays valid when the log moves to another directory.
     """
 
     def __init__(self, environment: Environment, directory: str, image: Callable[[], MetadataImage]) -> None:
@@ -95,10 +95,10 @@ class RemovedTombstones:
         await self._store()
 
     def record_copy(self, replica: Replica, end_offset: int) -> None:
-        """Records that a follower begins to copy its log from scratch. `end_offset` is the offset up to which the
-        leader has removed tombstones.
+        """Notes that a follower begins to copy its log from scratch. `end_offset` is the offset up to which the leader
+        has removed tombstones.
 
-        This record is saved to disk only by the next `store_changes`. If the node crashes before that, the follower may
+        The note is not saved to disk until the next `store_changes`. If the node crashes before that, the follower may
         have to start the copy again.
         """
         self._removals[_key(replica)] = _Removal(end_offset, replica.state.leader_epoch, is_copied=True)
@@ -106,9 +106,9 @@ class RemovedTombstones:
     def finish_copies(self, replicas: Mapping[_Key, Replica]) -> None:
         """Clears the `is_copied` flag of each log that a follower has finished copying from scratch.
 
-        For example, the leader has removed tombstones up to offset 500. During the copy, the flag allows the follower
-        to append records below offset 500. The copy is finished once the follower's log is synced up to offset 500. If
-        the follower later loses records and falls back below offset 500, it must copy the log again.
+        For example, suppose that the leader has removed tombstones up to offset 500. During the copy, the flag allows
+        the follower to append records below offset 500. The copy is finished once the follower's log is synced up to
+        offset 500. If the follower later loses records and falls back below offset 500, it must copy the log again.
         """
         for key, each in self._removals.items():
             if each.is_copied and key in replicas and replicas[key].log.recovery_point >= each.end_offset:
@@ -120,13 +120,13 @@ class RemovedTombstones:
         self._removals = {key: each for key, each in self._removals.items() if key[0] in topics}
 
     def admit_records(self, replica: Replica, leaders_end_offset: int) -> bool:
-        """Returns whether a follower may append fetched records, although the leader has removed tombstones that the
+        """Returns whether a follower may append fetched records. Called if the leader has removed tombstones that the
         follower has not fetched.
 
         The leader has removed tombstones up to `leaders_end_offset`, and the follower's log ends below that offset. The
         result is True if the follower's log is empty, or if the follower began to copy the log from scratch after the
-        tombstones were removed. Otherwise the follower may have missed tombstones. It is then added to `outdated`, and
-        must copy the log again.
+        tombstones were removed. Otherwise the follower may have missed tombstones. The replica is then added to
+        `outdated`, and must copy the log again.
         """
         if replica.log.is_empty:
             self.record_copy(replica, leaders_end_offset)

@@ -7,11 +7,11 @@ quotas:
 - The follower quota is checked when a follower sends a fetch.
 - The quota for moves between log directories is checked before each piece of a log is copied.
 
-An in-sync replica is never throttled, since it would fall out of sync, but its traffic still counts. A quota is checked
-before a read and charged after it, so one read may exceed the quota and delay later reads.
+An in-sync replica is never throttled, since it would fall out of sync, but its traffic still counts against the quota.
+A quota is checked before a read and charged after it, so one read may exceed the quota and delay later reads.
 
 Pure except for the clock. Counterpart: ReplicationQuotaManager, SensorAccess, SimpleRate; TopicConfigHandler and
-BrokerConfigHandler, which read the keys.
+BrokerConfigHandler, which read the settings.
 """
 
 from __future__ import annotations
@@ -29,13 +29,13 @@ from protocol.ids import TopicPartition
 from protocol.throttled_replicas import DIRECTORY_RATE, FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_RATE, LEADER_REPLICAS
 
 ALL: Final = None
-"""In a list of throttled partitions, this value stands for the whole topic."""
+"""Used instead of a set of partition numbers if all partitions of a topic are throttled."""
 
 
 class SampledRate(WindowedSum):
     """Measures bytes per second over the last `samples` windows of `window_s` each.
 
-    The rate is the number of bytes divided by the age of the oldest sample. That age counts as at least one window, so
+    The rate is the number of bytes divided by the age of the oldest window. That age counts as at least `window_s`, so
     that the first bytes do not look like a spike.
     """
 
@@ -61,7 +61,7 @@ class SampledRate(WindowedSum):
 
 
 class ReplicationQuota:
-    """A replication quota for one direction: a limit in bytes per second, and the partitions that it applies to."""
+    """One replication quota, such as the leader quota: a limit in bytes per second, and the throttled partitions."""
 
     def __init__(self, clock: Clock, samples: int, window_s: float) -> None:
         self._clock = clock
@@ -110,8 +110,8 @@ class ReplicationQuota:
 
 
 class ReplicationQuotas:
-    """All replication quotas of a broker. Topic settings arrive by `on_metadata`, and broker settings by
-    `reconfigure`."""
+    """All replication quotas of a broker. `on_metadata` applies the topic settings, and `reconfigure` applies the
+    broker settings."""
 
     def __init__(self, config: NodeConfig, clock: Clock) -> None:
         self._node_id = config.node_id

@@ -53,8 +53,8 @@ class TopicSettings(msgspec.Struct, frozen=True, kw_only=True):
     is_synced: bool
     """Whether flush.messages is 1, so that records are acknowledged and committed only after they are synced."""
     restore_epoch: int = 0
-    """The partition's first leader epoch after a restore from a backup, if that restore may have lost records. 0 if
-    there was no such restore.
+    """The partition's first leader epoch after the last lossy restore, or 0 if there was none. A restore from a backup
+    is lossy if records may have been lost.
     """
 
 
@@ -78,7 +78,7 @@ def effective_overrides(topic: str, overrides: Mapping[str, str]) -> Mapping[str
 
 
 def always_synced_topics(config: NodeConfig, image: MetadataImage) -> set[str]:
-    """Returns the topics that have flush.messages=1 regardless of their settings:
+    """Returns the topics for which the broker enforces flush.messages=1, regardless of their settings:
 
     - The schema registry's topic, because a lost record would let a schema id be assigned twice.
     - `__transaction_state`, if `barnabas.transaction.sync.enable` is set and one of its partitions has a single

@@ -47,7 +47,7 @@ class Patterns:
     """A set of literal resource names and prefixes. Testing a name against the set takes under a microsecond, so the
     set is used to authorize many names at once.
 
-    The decisions are the same as those of `AclStore.verdict`, but do not identify the deciding ACL.
+    Authorizing names this way gives the same results as `AclStore.verdict`, but does not identify the deciding ACL.
     """
 
     __slots__ = ("_names", "_prefixes", "matches_all")
@@ -164,8 +164,8 @@ class AclStore:
         return copied
 
     def settle(self) -> None:
-        """Ends copy-on-write for a store that `copy` has returned: from now on, it changes its dictionaries in place.
-        Call this once the original store is no longer used.
+        """Ends copy-on-write for a store that `copy` has returned. From now on, the store changes its dictionaries in
+        place. Call this once the original store is no longer used.
         """
         self._own = None
 
@@ -234,8 +234,8 @@ class AclStore:
         return address, WILDCARD, *self._networks.with_address(address)
 
     def verdict(self, principal: str, host: str, operation: Operation, resource_type: int, name: str) -> AclDecision:
-        """Decides whether the ACLs allow the operation. Returns the deciding ACL, if any, and whether the resource has
-        ACLs at all.
+        """Decides whether the ACLs allow the operation. The result has the deciding ACL, if any. It also says whether
+        the resource has ACLs at all.
         """
         kind = self._kinds.get(resource_type)
         if kind is None:
@@ -273,8 +273,8 @@ class AclStore:
         """Returns the resource `names` on which the principal may not perform the operation. `default` says whether
         access is allowed to a resource that has no ACLs.
 
-        This method scans all of the principal's ACLs once. If there are so many ACLs that looking up each name would be
-        faster, the result is None. The caller must then check the names one by one.
+        This method scans all of the principal's ACLs once. If the principal has very many ACLs, checking the names one
+        by one is faster. The result is then None, and the caller must check each name itself.
         """
         kind = self._kinds.get(resource_type, _ResourceAcls())
         identities = dict.fromkeys((principal, EVERYONE))

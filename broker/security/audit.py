@@ -2,8 +2,9 @@
 
     principal=User:alice address=10.0.0.7 client_id=deploy action=delete-topic topic=orders topic_id=...
 
-The node that makes a change logs it: the active controller for metadata (`broker/controller/audited_changes.py`), and
-the coordinator or the partition's leader for all other changes. Apache Kafka has no such log.
+Each change is logged by the node that makes it. The active controller logs metadata changes
+(`broker/controller/audited_changes.py`). The coordinator or the partition's leader logs all other changes. Apache Kafka
+has no such log.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ class Change(NamedTuple):
 
 
 def change(action: str, *more: tuple[str, object], **fields: object) -> Change:
-    """Builds an audit log entry. `more` holds (name, value) pairs for fields whose names are not constant."""
+    """Builds an audit log entry. `more` holds (name, value) pairs for fields whose names are known only at run time."""
     return Change(action, (*fields.items(), *more))
 
 
@@ -84,8 +85,8 @@ class RecordDeletionLog:
         self._held: dict[tuple[str, str, str], _HeldBack] = {}
 
     def add(self, origin: Origin, topic: str, offsets: Mapping[int, int]) -> None:
-        """Logs a deletion of records, or holds it back for the next summary line. `offsets` has the new log start
-        offset of each partition.
+        """Logs a deletion of records, or saves it for a later log line that summarizes several deletions. `offsets` has
+        the new log start offset of each partition.
         """
         key = origin.principal, origin.client_host, topic
         held = self._held.get(key)

@@ -1,7 +1,7 @@
-"""The authorizer: ACLs, super users, and the default for resources without ACLs.
+"""The authorizer: ACLs, super users, and the default decision for resources without ACLs.
 
 The setting `authorizer.class.name` enables the authorizer. Without that setting, everything is allowed and nothing is
-checked. The authorizer is a metadata publisher, which is how it receives the ACLs. Decisions go to
+checked. The authorizer is a metadata publisher, and receives the ACLs from the metadata. Decisions are logged to
 `kafka.authorizer.logger` in Kafka's format: denials at INFO, grants at DEBUG.
 
 Counterpart: StandardAuthorizer, AclPublisher (KIP-801), AuthHelper.
@@ -45,8 +45,8 @@ UNLOGGED_MAX: Final = 50_000
 """The maximum number of denials waiting to be logged."""
 
 ANY_NAME: Final = "hardcode"
-"""A placeholder resource name. Kafka uses it to check whether an operation is allowed on at least one resource of a
-type.
+"""A placeholder resource name. Like Kafka, the authorizer uses it to check whether an operation is allowed on at least
+one resource of a type.
 """
 DenialListener = Callable[[Origin, Operation, ResourceType, str], None]
 
@@ -162,7 +162,7 @@ class Authorizer:
     def refused(
         self, origin: Origin, operation: Operation, resource: ResourceType, names: Iterable[str], *, log: bool = True
     ) -> frozenset[str]:
-        """Returns those of the resource `names` on which the request's sender may not perform the operation."""
+        """Returns the `names` of the resources on which the request's sender may not perform the operation."""
         names = list(names)
         if len(names) <= FEW and not audit_logger.isEnabledFor(logging.DEBUG):
             # The fast path: a client repeats the same few names in each of its commits and metadata requests.
@@ -249,8 +249,8 @@ class Authorizer:
     def _refused_in_bulk(
         self, origin: Origin, operation: Operation, resource: ResourceType, names: Set[str]
     ) -> Set[str] | None:
-        """Returns the same result as the method `refused`, but is faster for many names. Returns None if checking the
-        names one by one would be as fast.
+        """Returns the same result as `self.refused()`, but is faster for many names. Returns None if checking the names
+        one by one would be as fast.
         """
         if origin.is_own or origin.principal in self._super_users:
             return frozenset()
@@ -328,8 +328,7 @@ class Authorizer:
         """Applies many ACL changes to a copy of the ACL store, and then replaces the store with the copy. So no request
         is authorized against a mix of old and new ACLs.
 
-        `changes` maps each ACL id to its new ACL, or to None if the ACL was deleted. `known` has the ACLs before the
-        changes.
+        `changes` maps each ACL id to its new ACL, or to None if the ACL was deleted. `known` has the old ACLs, by id.
         """
         acls = self._acls.copy()
         for some in portions(changes.items(), CHANGES_AT_ONCE):
@@ -386,7 +385,9 @@ def _format_acl(acl: Acl) -> str:
 
 
 def _name(kind: type[IntEnum], number: int) -> str:
-    """Returns Kafka's name for an enum value. Metadata records from later releases may contain unknown values."""
+    """Returns Kafka's name for an enum value, or "UNKNOWN". Unknown values can occur in metadata records from later
+    releases.
+    """
     return next((each.name for each in kind if each == number), "UNKNOWN")
 
 

@@ -1,7 +1,8 @@
 """Validates OAUTHBEARER tokens: signed JSON Web Tokens, or unsigned ones for testing.
 
-Signatures must be asymmetric, because a shared secret would let every validator forge tokens. As in Apache Kafka,
-unsigned tokens are accepted only if no signing keys are configured, and a warning is logged.
+Signatures must be asymmetric, because a shared secret would let every validator forge tokens. As in Apache Kafka, a
+listener accepts unsigned tokens if it has neither signing keys nor a callback handler, or if its handler is the
+unsecured one. Such a listener logs a warning.
 
 Counterpart: BrokerJwtValidator, OAuthBearerUnsecuredValidatorCallbackHandler (KIP-255, KIP-768).
 """

@@ -1,6 +1,6 @@
 """Decides which authorization denials can keep an application from working. This module does no I/O.
 
-Clients and tools are routinely denied things that they can do without, such as describing the cluster or other users'
+Clients and tools are routinely denied operations that they do not need, such as describing the cluster or other users'
 groups. So a denial counts only if the request is needed for producing or consuming.
 """
 

@@ -1,8 +1,8 @@
 """The GSSAPI server: authenticates a client by its Kerberos ticket.
 
-After the ticket exchange, both sides negotiate a security layer. This server offers none, because TLS protects the
-connection. The service key is in the keytab that the login module names. Counterpart: Java's GssKrb5Server, and
-SaslServerAuthenticator.createSaslKerberosServer (RFC 4752).
+After the ticket exchange, the two sides negotiate whether to add a security layer. This server offers no such layer,
+because TLS protects the connection. The service key is in the keytab that the login module names. Counterpart: Java's
+GssKrb5Server, and SaslServerAuthenticator.createSaslKerberosServer (RFC 4752).
 """
 
 from __future__ import annotations
@@ -57,7 +57,8 @@ class KerberosNames:
     """
 
     def __init__(self, rules: Sequence[str], realm: str) -> None:
-        """Parses the rules. `realm` is the node's default realm. Raises CredentialsError for an invalid rule."""
+        """Parses the rules that map Kerberos principals to user names. `realm` is the node's default realm. Raises
+        CredentialsError for an invalid rule."""
         self._realm = realm
         self._rules = [_parse_rule(rule) for rule in rules]
 

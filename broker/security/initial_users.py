@@ -1,7 +1,7 @@
 """The SCRAM users in the setting `barnabas.initial.scram.users`.
 
 For a new cluster, this module builds the users' metadata records. For an existing cluster, it checks that the passwords
-still match.
+in the setting match those in the cluster.
 """
 
 from __future__ import annotations

@@ -50,8 +50,8 @@ class ListenerSecurity:
     ) -> None:
         """Sets up a listener's security, and loads its keys and certificates. Raises CredentialsError.
 
-        `protocol` is the security protocol; if it uses SASL, `sasl` is required. `now_ms` returns the current time,
-        which is used to choose among several keys in a key store. `now_ms` defaults to the system clock.
+        `protocol` is the security protocol; if it uses SASL, `sasl` is required. `now_ms` returns the current time, and
+        defaults to the system clock. If a key store has several keys, the time is used to choose one.
         """
         self.protocol = protocol
         self._sasl = sasl
@@ -83,8 +83,9 @@ class ListenerSecurity:
     def check(self, tls_state: TlsState | None, *, is_between_brokers: bool) -> None:
         """Raises CredentialsError if a running listener cannot switch to the new keys and certificates in `tls_state`.
 
-        Set `is_between_brokers` for the inter-broker listener. Brokers do not all switch at the same moment. So on that
-        listener, a broker with the old certificates and a broker with the new ones must also accept each other.
+        Set `is_between_brokers` for the inter-broker listener. Brokers do not all switch at the same moment. This
+        listener therefore has an extra requirement: a broker with the old certificates and a broker with the new ones
+        must accept each other.
         """
         if tls_state is None or self._tls_state is None:
             return

@@ -39,7 +39,7 @@ class Session(NamedTuple):
     is_by_token: bool = False
     """Whether the client authenticated with a delegation token."""
     credential: UsedCredential | None = None
-    """The stored password or delegation token that the client used; None unless the mechanism is SCRAM."""
+    """Identifies the password or delegation token of a SCRAM login. None for other mechanisms."""
 
 
 class Mechanisms(Protocol):

@@ -1,7 +1,8 @@
 """The server side of the SASL mechanisms, without sockets or clocks.
 
 `evaluate` takes the client's message and returns the server's. The client is authenticated once `identity` is set.
-Errors never reveal whether the user or the password was wrong, and unknown users take as long as known ones.
+Errors never reveal whether the user or the password was wrong, and a login takes equally long for unknown and known
+users.
 
 Counterpart: PlainSaslServer, ScramSaslServer, OAuthBearerSaslServer, and their callback handlers.
 """
@@ -107,7 +108,7 @@ def as_java_reads(text: str) -> str:
 
     Java clients log in with this garbled form, and other clients with the original. Accepting both is safe, because
     either can be computed from the other. The principal keeps the form that the client sent, so that the principal
-    matches ACLs created with Kafka.
+    matches the ACLs that were created on an Apache Kafka cluster.
     """
     return _bytes(text).decode("latin-1")
 
@@ -175,7 +176,7 @@ class ScramServer:
         """The user name of a failed SCRAM login, whether or not that user exists.
 
         None if the login used a delegation token, has succeeded, or is still in progress. A login counts as in progress
-        while the client has not sent its proof, because the client may just be slow.
+        until the client sends its proof, because the client may just be slow.
         """
         if self._first is None or self._first[0].is_token or not self._is_over or self.identity is not None:
             return None

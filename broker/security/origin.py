@@ -14,7 +14,7 @@ class Origin(NamedTuple):
     client_id: str | None
     principal: str
     client_host: str
-    """The client's IP address, without the leading slash that Kafka's messages show."""
+    """The client's IP address. It has no leading slash, unlike Kafka's notation `/10.0.0.7`."""
     listener_name: str
     """The listener on which the request arrived. For a forwarded request, this is the listener on which the Envelope
     request arrived, as in Kafka. Empty for a node's requests to the controller in its own process.

@@ -1,4 +1,5 @@
-"""The ACLs that an API requires: the types for the table in `broker.api.api`, and the request-level check.
+"""Defines the types with which the table in `broker.api.api` lists each API's required ACLs. Also checks the ACLs that
+apply to a whole request.
 
 An API can require ACLs at two levels:
 
@@ -7,7 +8,7 @@ An API can require ACLs at two levels:
 - `RequiredAcls.each` applies to each topic, group or other item in the request. The handler checks these ACLs itself,
   and a denial fails only that item. A test verifies that handlers check no other ACLs.
 
-A broker's own principal needs these operations:
+A broker's own principal must be allowed these operations:
 
 - `cluster-action`, for requests to other brokers.
 - `create`, for the internal topics.
@@ -44,11 +45,11 @@ class RequiredAcl(NamedTuple):
     operation: Operation
     resource: ResourceType
     field: str = ""
-    """The name of the request field that holds the resource's name. Empty for the cluster, which requests do not
-    name.
+    """The name of the request field that holds the resource's name. Empty if the resource is the cluster, because
+    requests do not contain the cluster's name.
     """
     instead: Operation | None = None
-    """An alternative operation. A client that is allowed this operation does not need the main one."""
+    """An alternative to `operation`. It is enough if the client is allowed either of the two."""
 
 
 class RequiredAcls(NamedTuple):
@@ -75,7 +76,9 @@ def of_cluster(operation: Operation, instead: Operation | None = None) -> Requir
 
 
 def owner_of_config(config_type: int, name: str) -> tuple[ResourceType, str]:
-    """Returns the resource whose ACLs protect a configuration: the topic, the group, or else the cluster."""
+    """Returns the resource whose ACLs protect a configuration. A topic or a group protects its own configuration, and
+    the cluster protects all others.
+    """
     if config_type == ConfigType.TOPIC:
         return ResourceType.TOPIC, name
     return (ResourceType.GROUP, name) if config_type == ConfigType.GROUP else (ResourceType.CLUSTER, CLUSTER_NAME)

@@ -1,4 +1,4 @@
-"""Looks up SCRAM credentials: users from the metadata, and delegation tokens.
+"""Looks up SCRAM credentials, both for the users in the cluster metadata and for delegation tokens.
 
 To prevent user enumeration, an unknown name gets a made-up (decoy) credential, which is the same at every attempt and
 on every node. Counterpart: ScramServerCallbackHandler, DelegationTokenManager.

@@ -1,9 +1,9 @@
 """The public keys of a token issuer, from a periodically refreshed JSON Web Key Set (JWKS).
 
-The set is loaded off the event loop when the first token arrives. A token with an unknown key triggers a refresh and
-waits for that refresh, because the issuer may have rotated its keys. Such refreshes are rate-limited, so that untrusted
-clients cannot make this node flood the issuer. If a refresh fails, the known keys stay valid. Counterpart:
-RefreshingHttpsJwks, JwksFileVerificationKeyResolver.
+The set is loaded on a thread when the first token arrives. A token with an unknown key triggers a refresh and waits for
+that refresh, because the issuer may have rotated its keys. Such refreshes are rate-limited, so that untrusted clients
+cannot make this node flood the issuer. If a refresh fails, the known keys stay valid. Counterpart: RefreshingHttpsJwks,
+JwksFileVerificationKeyResolver.
 """
 
 from __future__ import annotations

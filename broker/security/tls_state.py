@@ -41,7 +41,7 @@ class _Rule(NamedTuple):
 
 
 class PrincipalMapper:
-    """Maps a certificate's distinguished name to a user name, by `ssl.principal.mapping.rules`.
+    """Maps a certificate's distinguished name to a user name, according to `ssl.principal.mapping.rules`.
 
         RULE:^CN=(.*?),.*$/$1/L,DEFAULT
 
@@ -174,8 +174,8 @@ def check_inter_broker(old: TlsState, new: TlsState) -> None:
 
 
 def check_to_controllers(old: TlsState, new: TlsState) -> None:
-    """Checks a switch from the `old` to the `new` key and trust stores. Raises CredentialsError if this node could then
-    no longer connect to the controllers.
+    """Checks a switch from the `old` key store and trust store to the `new` ones. Raises CredentialsError if this node
+    could then no longer connect to the controllers.
 
     Without this check, the problem would go unnoticed until the next controller election, because open connections keep
     working.
@@ -183,8 +183,8 @@ def check_to_controllers(old: TlsState, new: TlsState) -> None:
     This node does not know the controllers' stores, and assumes that they equal `old`. So the check simulates a TLS
     handshake between a node with the `new` stores and a controller with the `old` stores.
 
-    The check is skipped if a handshake fails even with the `old` stores on both sides. The controllers must then have
-    different stores, so the simulation would prove nothing.
+    The check is skipped if a handshake fails even with the `old` stores on both sides. In that case the controllers'
+    stores cannot equal `old`, so the simulation would prove nothing.
     """
     if not _handshake_problem(old, old) and (problem := _handshake_problem(old, new)):
         raise CredentialsError(

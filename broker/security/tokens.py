@@ -44,7 +44,7 @@ class TokenSecret:
         return b64encode(self.hmac_of(token_id)).decode()
 
     def find(self, tokens: Mapping[str, DelegationToken], shown: bytes) -> str | None:
-        """Returns the id of the delegation token whose HMAC is `shown`, or None if there is none."""
+        """Returns the id of the delegation token whose HMAC equals `shown`, or None if there is none."""
         if tokens is not self._known:
             # The key is a digest of the HMAC, so that lookup times leak nothing about existing HMACs.
             kept = {token_id: key for key, token_id in self._by_hmac.items()}

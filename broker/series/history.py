@@ -1,5 +1,5 @@
-"""Holds a broker's time series in memory. Also holds their topic and group names, and the times at which the broker
-started.
+"""Holds a broker's time series in memory, together with the names of the topics and groups in these series. Also holds
+the times at which the broker started.
 
 This module does no I/O. The values for each minute or quarter-hour go into a ring buffer. The time determines the slot.
 Suppose that the clock jumps to a wrong time, and is corrected five minutes later. Only the slots for those five wrong
@@ -21,7 +21,7 @@ from protocol.extensions.series_call import GROUPS_MAX, POINTS_KEPT, TOPICS_MAX
 
 STARTS_MAX: Final = 200
 NAMES_PER_ROW: Final = 2
-"""How many names the history keeps, as a multiple of the names that fit into one sample.
+"""How many topic or group names the history keeps, as a multiple of the number that fits into one sample.
 
 For example, if a sample holds at most 400 topics, the history keeps 800 topic names. The same goes for groups.
 
@@ -34,7 +34,8 @@ TIMING_TOLERANCE: Final = 0.1
 """The fraction of the sampling interval by which a sample may be early or late."""
 
 Names: TypeAlias = Mapping[str, frozenset[str] | None]
-"""Maps each name in the history to the topics that a user must be allowed to describe, to see that name's time series.
+"""The topic or group names in the history. Each name maps to a set of topics. To see the name's time series, a user
+needs the Describe permission on all of these topics.
 
 The user also needs the Describe permission on the named group or topic itself.
 
@@ -49,15 +50,15 @@ class Catalog(msgspec.Struct, frozen=True, array_like=True, tag=2):
     groups: Names = {}
     starts_ms: tuple[int, ...] = ()
     intact_since_ms: int = 0
-    """The time since which the history has been recorded without a loss.
+    """The time from which the history is intact: none of the data recorded since then has been lost.
 
     If a starting broker finds its series file missing or damaged, it sets this field to its start time.
     """
     former_topics: Mapping[str, Mapping[str, int]] = {}
     """The topics that each group used to read, as {group: {topic: last minute}}.
 
-    Up to that minute, the group's recorded lag may include the topic. So a user who may not describe the topic sees the
-    group's lag only after that minute. Catalogs written by 0.7.0 lack this field.
+    Up to that minute, the group's recorded lag may include the topic. So a user who may not describe the topic sees
+    only the lag that was recorded after that minute. Catalogs written by 0.7.0 lack this field.
     """
 
     def merge(self, later: Catalog, last_minute: int) -> Catalog:
@@ -97,8 +98,9 @@ def _merge_names(earlier: Names, later: Names, limit: int) -> Names:
 class SeriesHistory:
     def __init__(self, interval_ms: int) -> None:
         self.interval_ms = interval_ms
-        """The time between two samples. The code calls this interval a "minute", because only tests use another
-        length."""
+        """The time between two samples. It is one minute except in tests, so the code calls this interval a
+        "minute".
+        """
         self.catalog = Catalog()
         self.open_minute = 0
         """The number of the minute that is being counted now. The next sample completes that minute."""
@@ -138,7 +140,7 @@ class SeriesHistory:
         return [self._merge(replace(sample, resolution=each, number=sample.number // each)) for each in POINTS_KEPT]
 
     def prepend(self, earlier: SeriesHistory) -> None:
-        """Merges in the history that was recorded before this broker started."""
+        """Adds `earlier`, the history that was recorded before this broker started, to this history."""
         earlier.add_names(self.catalog)
         recent, self._rings, self.catalog = list(self), earlier._rings, earlier.catalog
         for period in recent:

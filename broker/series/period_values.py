@@ -1,6 +1,6 @@
 """The values of all time series for one period: a minute or a quarter of an hour. Does no I/O.
 
-The values are immutable. So a thread can save them to the file, and a query can read them, while new samples arrive.
+The values are immutable. So a thread can save them to disk, and a query can read them, while new samples arrive.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ OTHERS: Final = 0
 def hash_name(name: str) -> int:
     """Returns the row id for a topic or group name.
 
-    The time series store ids instead of names. So long names, or names that change often, do not make the stored values
+    Names are stored as ids in the time series. So long names, or names that change often, do not make the stored values
     larger.
     """
     return int.from_bytes(blake2b(name.encode(errors="surrogatepass"), digest_size=ID_BYTES).digest())
@@ -74,11 +74,12 @@ class PeriodValues(msgspec.Struct, frozen=True, kw_only=True, array_like=True, g
     resolution: int
     number: int
     counted_s: float
-    """The seconds that this period's counters cover, measured on the monotonic clock."""
+    """The length of time that this period's counters cover, in seconds, measured on the monotonic clock."""
     sizes_minute: int | None
-    """The minute at whose end this period's topic sizes were measured, or None if they were not measured.
+    """The minute in which this period's topic sizes were measured, or None if they were not measured.
 
-    Minutes are identified by number, as in the `number` field of a one-minute period.
+    Sizes are measured at the end of a minute. Minutes are identified by number, as in the `number` field of a
+    one-minute period.
     """
     brokers: tuple[int, ...]
     topics: Table
@@ -88,7 +89,7 @@ class PeriodValues(msgspec.Struct, frozen=True, kw_only=True, array_like=True, g
     not sampled."""
     node: NodeValues
     fenced_brokers: tuple[int, ...] = ()
-    """The brokers that were fenced at any sample of this period. Periods written by 0.7.0 lack this field."""
+    """The brokers that were fenced at any sample of this period. Periods written by release 0.7.0 lack this field."""
 
 
 class TableRules(NamedTuple):
@@ -119,7 +120,7 @@ GROUP_RULES: Final = TableRules(
 
 def merge_periods(earlier: PeriodValues, later: PeriodValues) -> PeriodValues:
     """Combines two samples from the same period. Counters are added up, and sizes are taken from the later sample. For
-    all other values, such as lag, the worse one is kept."""
+    all other values, such as lag, the worse of the two is kept."""
     return msgspec.structs.replace(
         later,
         counted_s=earlier.counted_s + later.counted_s,

@@ -24,8 +24,8 @@ class SeriesPersister:
     ) -> None:
         """Creates a persister that loads `history` from `file` and saves later changes to the same file.
 
-        `executor` must have exactly one thread. While `has_room` returns False, changes are not written. That leaves
-        the remaining disk space for the partitions' records.
+        `executor` must have exactly one thread. While `has_room` returns False, changes are not written, so that the
+        remaining disk space is left for the partitions' records.
         """
         self._history = history
         self._file = file
@@ -33,7 +33,7 @@ class SeriesPersister:
         self._has_room = has_room
         self._unsaved: dict[tuple[int, int], PeriodValues] = {}
         """The time series values that have not been written to the file yet. They are keyed by (resolution, ring buffer
-        slot), so their number cannot grow without limit."""
+        slot), so the dict cannot grow without limit."""
         self._saved_catalog: Catalog | None = None
         self._is_writing = False
         self._is_closed = False
@@ -50,7 +50,7 @@ class SeriesPersister:
     def _on_read(
         self, batches: Iterator[list[bytes]], earlier: SeriesHistory, future: asyncio.Future[list[bytes] | None]
     ) -> None:
-        """Adds a batch of entries from the series file to `earlier`, and then reads the next batch or finishes loading.
+        """Adds a chunk of entries from the series file to `earlier`, and then reads the next chunk or finishes loading.
 
         The entries are decoded here, on the event loop. If the reading thread decoded them, they would be allocated in
         that thread's malloc arena. The event loop could not reuse that memory later.

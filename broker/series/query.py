@@ -22,7 +22,8 @@ MayDescribe: TypeAlias = Callable[[ResourceType, str | None], bool]
 class _RowFilter:
     """Selects the topics or groups that a query asks for, and that the caller is authorized to see.
 
-    The selection is reused for consecutive periods with the same topics or groups.
+    The time series have one table per period. The selection is reused while consecutive tables list the same topics or
+    groups.
     """
 
     def __init__(self, resource: ResourceType, name: str | None, may_describe: MayDescribe) -> None:
@@ -36,8 +37,9 @@ class _RowFilter:
         self._withheld_until: dict[int, float] = {}
         """For each group with hidden data, the last minute whose data is hidden from the caller. Keyed by row id.
 
-        A group's lag includes every topic that the group reads. So the lag is hidden for as long as the group read a
-        topic that the caller may not describe. The value is infinity if the group still reads such a topic.
+        A group's lag includes every topic that the group reads. So if the group has read a topic that the caller may
+        not describe, the lag is hidden up to the time when the group stopped reading that topic. The value is infinity
+        if the group still reads such a topic.
         """
         self.partly_withheld: set[str] = set()
         self.names: list[str] = []

@@ -1,9 +1,10 @@
 """Takes a sample at each full minute of the wall clock, so that all brokers sample at the same time.
 
-The sample that is due at 12:01 covers the minute from 12:00. It is stored under 12:00 even if a pause of the process or
-a step of the clock makes it late.
+The sample that is due at 12:01 covers the minute from 12:00. A process pause or a clock jump may delay the sample, but
+it is still stored under 12:00.
 
-A last sample is taken at shutdown. That must happen synchronously, so the recorder uses timers instead of a task.
+A last sample is taken at shutdown. That sample must be taken synchronously, so the recorder uses timers instead of a
+task.
 """
 
 from __future__ import annotations
@@ -37,8 +38,8 @@ class SeriesRecorder:
         self._next_minute = 0
         """The number of the minute to record after the current sample is finished.
 
-        For example, the sample at 12:01 covers the minute from 12:00. During that sample, this is the minute from
-        12:01.
+        For example, the sample at 12:01 covers the minute from 12:00. While that sample is being taken, the next minute
+        to record is the one from 12:01.
         """
         self._load_timer = None if persister is None else self._loop.call_later(LOAD_DELAY_S, persister.load)
         history.catalog = Catalog(starts_ms=(clock.wall_ms(),))

@@ -1,4 +1,4 @@
-"""Samples a broker's counters, log sizes and latest group lags into a `PeriodValues`.
+"""Takes a sample (`PeriodValues`) of a broker's counters, its log sizes and the latest lag of each group.
 
 The console adds up the values of all brokers, so each value must be counted by only one broker. Only a partition's
 leader counts its writes and reports its size.
@@ -6,7 +6,7 @@ leader counts its writes and reports its size.
 For sizes, that rule is not enough, because brokers do not sample at exactly the same moment. Suppose that broker 1
 samples, a partition's leadership moves to broker 2, and then broker 2 samples. The partition's size would be counted
 twice. After a move in the other direction, it would not be counted at all. So a broker reports a topic's size as
-unknown if it has gained or lost a leadership in that topic since its previous sample.
+unknown if it has gained or lost the leadership of one of the topic's partitions since its previous sample.
 """
 
 from __future__ import annotations
@@ -53,8 +53,8 @@ class SeriesSampler:
         """Creates a sampler for one broker.
 
         `read_node` returns the node's counters since its start, and the highest number of out-of-sync replicas since
-        the previous call. While `is_ready` is false, other brokers may have taken over this broker's partitions, so
-        topic sizes and group lags are not sampled.
+        `read_node` was last called. While `is_ready` returns False, other brokers may have taken over this broker's
+        partitions, so topic sizes and group lags are not sampled.
         """
         self._node_id = node_id
         self._replicas = replicas

@@ -16,7 +16,7 @@ The topics or groups with the highest scores get their own time series. A score 
 keeps its series for a while after it becomes idle.
 """
 REPLACEMENT_FACTOR: Final = 2
-"""To displace a recorded topic or group, a candidate's activity score must be higher by this factor.
+"""To displace a topic or group that has a time series, a candidate needs an activity score this many times as high.
 
 Only a limited number of topics and groups get their own time series. Without this margin, two topics with similar
 activity would keep displacing each other, and both series would have gaps.
@@ -36,8 +36,8 @@ class RowSelector:
         self._rules = rules
         self._scores: dict[str, float] = {}
         self._ids: dict[str, int] = {}
-        """Maps topic or group names to row ids. It has the names that got their own time series in the last `select`
-        call.
+        """Maps topic or group names to row ids. It has only the topics or groups that got their own time series in the
+        last `select` call.
         """
 
     def select(self, candidates: Mapping[str, Candidate]) -> Generator[None, None, tuple[Table, Names]]:

@@ -1,7 +1,8 @@
 """The append-only file that stores a broker's time series.
 
-The file has two kinds of entries. `PeriodValues` has the values of all series for one minute or quarter of an hour.
-`Catalog` has the topic and group names, and the broker's start times. To update an entry, a new version is appended.
+The file has two kinds of entries. `PeriodValues` has the values of all series for one period: a minute or a quarter of
+an hour. `Catalog` has the topic and group names, and the broker's start times. An entry is updated by appending a new
+version of it.
 
 Each entry consists of a length, a checksum, and data in MessagePack format. The file is disposable, so it is never
 synced, and reading ends at the first damaged entry. All methods block.
@@ -29,8 +30,8 @@ ENTRY_BYTES_MAX: Final = 16 << 20
 ENTRIES_AT_ONCE: Final = 16
 SMALL_BYTES: Final = 1 << 20
 GROWTH_MAX: Final = 1.5
-"""The append-only series file is rewritten without its outdated entries once it has grown to this many times its
-compacted size. A small file is not rewritten."""
+"""The factor by which the append-only series file may outgrow its compacted size. At that limit, the file is rewritten
+without its outdated entries. A small file is not rewritten."""
 _PREFIX: Final = Struct("<II")
 
 
@@ -38,14 +39,16 @@ class SeriesFile:
     def __init__(self, files: Files, path: str, owner: str, interval_ms: int) -> None:
         """Prepares access to the series file at `path`.
 
-        `owner` identifies the cluster and the node, so that a file copied from another node is not used. Otherwise that
-        node's values would be counted twice.
+        `owner` identifies the cluster and the node, and is stored in the file's header. A file with a different owner
+        is rejected. Otherwise a file copied from another node would make that node's values count twice.
         """
         self.path = path
         self._files = files
         self._header = f"barnabas series {VERSION} {owner} {interval_ms}\n".encode()
         self._size: int | None = None
-        """The file's size in bytes. None if the file is damaged or lacks earlier changes, and so must be rewritten."""
+        """The file's size in bytes. None if the next `write` must rewrite the whole file, for example because the file
+        is damaged or an earlier write has failed.
+        """
         self._compact_size = 0
 
     def read_batches(self) -> Iterator[list[bytes]]:

@@ -13,13 +13,13 @@ A fetch takes three steps: `next_range` names the offsets to look for, the calle
 A group can postpone records in two ways. A redelivery backoff postpones a record that has failed. A delivery delay
 postpones a new batch until its newest timestamp is old enough by the leader's clock.
 
-Kafka counts every offset from the start offset to the last delivered offset toward the limit on record locks. That does
-not work with postponed records. The start offset cannot move past a postponed record, so the count would soon reach the
-limit and stop all delivery. A group that postpones records therefore counts only three kinds: acquired records, records
-that are being archived, and records that could be delivered right now.
+Kafka counts every offset from the start offset to the last delivered offset toward the limit on record locks. That way
+of counting does not work with postponed records. The start offset cannot move past a postponed record, so the count
+would soon reach the limit and stop all delivery. A group that postpones records therefore counts only three kinds of
+record: acquired records, records that are being archived, and records that could be delivered right now.
 
-Counted this way, the limit on locks no longer bounds memory. So there is a second limit: a partition tracks at most
-RUNS_MAX ranges of records. At that limit, it delivers no new records until the oldest ones are finished.
+With this way of counting, the limit on locks no longer bounds memory. So there is a second limit: a partition tracks at
+most RUNS_MAX ranges of records. At that limit, it delivers no new records until the oldest ones are finished.
 
 Counterpart: SharePartition.acquire; KIP-932, KIP-1206.
 """
@@ -35,7 +35,7 @@ from broker.sharing.runs import ACQUIRED, ARCHIVING, AVAILABLE, Run, Runs
 from broker.sharing.settings import ShareSettings
 
 RUNS_MAX: Final = 10_000
-"""The most runs (offset ranges with one delivery state) that a share partition tracks.
+"""The maximum number of runs (offset ranges with one delivery state) that a share partition tracks.
 
 The limit applies to groups with a redelivery backoff or a delivery delay. In other groups, the limit on record locks
 already bounds the memory and the stored state.
@@ -80,7 +80,7 @@ class LogBatch(NamedTuple):
     emptied.
     """
     may_have_gaps: bool = False
-    """Whether some offsets of the batch may have no record to deliver, according to its header."""
+    """Whether the batch header suggests that some of the batch's offsets have no record to deliver."""
 
 
 def capacity_of(runs: Runs, settings: ShareSettings) -> int:
@@ -186,7 +186,7 @@ def _postpone_young(runs: Runs, batches: Sequence[LogBatch], delay_ms: int, now_
 
 
 def _admit(runs: Runs, batches: Sequence[LogBatch], params: AcquireParams) -> None:
-    """Starts tracking the batches' records that were never delivered before, in the state AVAILABLE."""
+    """Starts tracking the records in `batches` that were never delivered before. They begin in the state AVAILABLE."""
     if not params.is_strict and batches[-1].base_offset - runs.end_offset >= params.batch_size:
         for batch in batches:
             if batch.base_offset - runs.end_offset >= params.batch_size:
@@ -217,8 +217,8 @@ def _choose(
 
 
 def _throttled_size(free: Sequence[Run], throttled_count: int, delivery_count_limit: int) -> int:
-    """Returns how many records to redeliver together from a batch whose delivery has failed repeatedly. Each further
-    attempt halves the number.
+    """Returns how many records to redeliver together from a batch whose delivery has failed repeatedly. The result is
+    halved with each further delivery attempt.
     """
     attempts = next(run.delivery_count for run in free if run.delivery_count >= throttled_count)
     most = max(1, len(free[0].batch) >> (attempts - throttled_count + 1))

@@ -1,8 +1,8 @@
 """Finds the whole batches that contain a given range of offsets, by reading batch headers. The functions may run on any
 thread.
 
-An ordinary fetch may end within a batch, but a share fetch has to know exactly which offsets it delivers. Counterpart:
-ShareFetchUtils.maybeSliceFetchRecords, SharePartition.fetchAbortedTransactionRecordBatches.
+The response to an ordinary fetch may end in the middle of a batch, but a share fetch has to know exactly which offsets
+it delivers. Counterpart: ShareFetchUtils.maybeSliceFetchRecords, SharePartition.fetchAbortedTransactionRecordBatches.
 """
 
 from __future__ import annotations
@@ -34,8 +34,8 @@ if TYPE_CHECKING:
     from broker.replication.remote_tier import RemoteRecords
 
 _HEADER: Final = Struct(">qi4xb4xhi8xqq6xi")
-"""The fields read from a batch header: base offset, length, magic, attributes, last offset delta, max timestamp,
-producer id and record count.
+"""The format for unpacking these fields of a batch header: base offset, length, magic, attributes, last offset delta,
+max timestamp, producer id and record count.
 """
 _V1_TIMESTAMP: Final = Struct(">18xq")
 _OLD_CODEC: Final = Struct(">17xb")
@@ -44,8 +44,8 @@ _CHUNK_BYTES: Final = 16 * 1024
 _SMALL_BATCH_BYTES: Final = 2048
 """The size below which a record batch counts as small.
 
-The search normally reads one batch header at a time. After a small batch, it reads a large block instead, which is
-likely to hold many headers.
+The search for a share fetch's batches normally reads one batch header at a time. After a small batch, it reads a large
+block instead, which is likely to hold many headers.
 """
 
 
@@ -66,7 +66,8 @@ class FoundBatches(NamedTuple):
     gaps: list[range]
     """The offsets within the found batches that have no record to deliver.
 
-    These are compacted offsets and transaction markers. With read_committed, they also include aborted records.
+    These are the offsets of transaction markers and of records that compaction has removed. With read_committed, the
+    offsets of aborted records are gaps too.
     """
 
 
@@ -75,7 +76,7 @@ def readable_end(log: Log, is_read_committed: bool) -> int:
 
 
 def find_batches(log: Log, search: BatchQuery, end_offset: int, finder: GapFinder, wait: bool) -> FoundBatches:
-    """Finds the batches of one segment that hold the requested offsets, and their gaps.
+    """Finds the batches that hold the requested offsets, and the gaps in those batches. Searches only one segment.
 
     A gap is a range of offsets that have no record to deliver. The first batch is included even if it is larger than
     `search.max_bytes`. Raises the same errors as `Log.read`.

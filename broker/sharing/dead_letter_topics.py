@@ -1,5 +1,5 @@
-"""Checks whether a share group may use a dead letter topic, creates the topic, and sends batches to the leaders of its
-partitions.
+"""Checks whether a share group may use a dead letter topic, creates the topic, and sends batches to the topic's
+partition leaders.
 
 `config/dead_letters.py` has the rules. Counterpart: ShareGroupDLQStateManager, ShareGroupDLQMetadataCacheHelper.
 """
@@ -30,7 +30,7 @@ class UnusableTopicError(Exception):
 
 
 class RefusedBatchError(UnusableTopicError):
-    """The dead letter topic rejects a batch because of its content, but may accept other records."""
+    """The dead letter topic has rejected a batch because of the batch's content. The topic may accept other batches."""
 
 
 class Destination(NamedTuple):

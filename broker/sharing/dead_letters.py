@@ -1,8 +1,8 @@
 """Writes to a share group's dead letter topic when the group archives records (KIP-1191).
 
-Each archived record produces a *dead letter*: a record whose headers give its origin and the reason. The key and value
-are copied if the group is configured for that. Dead letters from partition P go to partition P modulo the dead letter
-topic's partition count. They are written at least once, with acks=all.
+Each archived record produces a *dead letter*: a record whose headers say where the original came from and why it was
+archived. The original's key and value are copied if the group is configured for that. Dead letters from partition P go
+to partition P modulo the dead letter topic's partition count. They are written at least once, with acks=all.
 
 No dead letter is written if the log shows that the offset has no record, for example after compaction. A record that
 retention has deleted does get a dead letter.
@@ -132,7 +132,7 @@ class DeadLetterWriter:
             )
 
     async def _write_some(self, source: SharePartition, letters: list[DeadLetter]) -> int:
-        """Writes as many of the dead letters as fit into one batch, and returns their number."""
+        """Writes as many of the dead letters as fit into one batch, and returns how many were written."""
         settings, counters = source.group.settings, self._context.counters
         destination = await self._topics.destination(settings.dead_letter_topic, source.key.partition)
         originals: Sequence[Record | str | None] = [None] * len(letters)

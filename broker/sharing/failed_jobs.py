@@ -2,7 +2,7 @@
 
 Occasional failures are normal. They are reported as a problem in two cases:
 
-- Records keep failing, and members accept none in between.
+- Records keep failing, and members accept no record between the failures.
 - Records are dropped for good, because they reach the delivery limit and the group has no dead letter topic.
 """
 
@@ -21,9 +21,7 @@ class FailedJobs(NamedTuple):
     no dead letter topic.
     """
     follow_success: bool
-    """Whether these failed records follow a success: a member has accepted some record of the partition since the
-    previous failure.
-    """
+    """Whether a member has accepted any record of the partition between the previous failure and this one."""
 
 
 def remember_failed_jobs(table: RefusalTable, group: str, topic: str, jobs: FailedJobs) -> None:

@@ -152,8 +152,8 @@ class InFlightRecords:
         """Applies the share group's changed settings to the records whose delivery is postponed.
 
         - A record in a redelivery backoff waits no longer than the new backoff allows.
-        - A record in a delivery delay stops waiting. The next fetch checks its age against the new delay, and postpones
-          it again if necessary.
+        - A record whose first delivery is delayed stops waiting. The next fetch checks its age against the new delay,
+          and postpones it again if necessary.
         """
         runs = self.runs
         backoffs = [(run, run.due_s or 0.0) for run in runs.postponed if run.delivery_count and settings.backoff_ms]
@@ -218,8 +218,8 @@ class InFlightRecords:
 def largest_timeout(expired: Iterable[Run], now_ms: int) -> LockTimeout:
     """Summarizes the records whose locks have just expired, for diagnostics.
 
-    The records may have been acquired by several fetches. This function picks the fetch that acquired the largest
-    number of them. The summary has that number, and the fetch's `max_records`.
+    The records may have been acquired by several fetches. This function picks the fetch with the largest number of
+    expired locks. The summary has that number, and the fetch's `max_records`.
     """
     counts: Counter[tuple[str, int, int]] = Counter()
     for run in expired:

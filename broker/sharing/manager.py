@@ -58,7 +58,8 @@ class Acknowledgements(Deferred[PartitionErrors]):
     def seal(self) -> None:
         """Signals that `add` has been called for all partitions of the request.
 
-        The result is set once the writes to the share coordinator have ended for all of them, successfully or not.
+        This object's result becomes ready once every partition's write to the share coordinator has succeeded or
+        failed.
         """
         self._count_down()
 

@@ -1,8 +1,8 @@
 """Reads the original records whose key and value are copied to a dead letter topic. Counterpart:
 ShareGroupDLQRecordFetcher.
 
-The most recently read batches are cached in decoded form for a while. Workers reject the records of a batch one by one,
-so a batch of n records would otherwise be decoded n times.
+The most recently read batches are cached in decoded form for a while. Share consumers reject the records of a batch one
+by one, so a batch of n records would otherwise be decoded n times.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ GONE: Final = "The record is no longer in the log."
 UNREADABLE: Final = "The record's batch cannot be decoded."
 READ_BYTES: Final = 1 << 20
 CACHE_BYTES: Final = 32 << 20
-"""The size limit of the cache of decoded batches. The newest batch stays even if it is larger."""
+"""The size limit of the cache of decoded batches. The newest batch stays even if it exceeds the limit."""
 CACHE_BATCHES: Final = 64
 CACHE_IDLE_S: Final = 60.0
 _RECORD_OVERHEAD_BYTES: Final = 250

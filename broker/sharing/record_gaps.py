@@ -1,4 +1,4 @@
-"""Finds the offsets among a log's batches that have no record to deliver to a share group.
+"""Finds the offsets at which a log has no record to deliver to a share group.
 
 Such offsets are called gaps. Compaction leaves gaps between batches and within them, and a transaction marker's offset
 is a gap too. Apache Kafka delivers gaps like any other offset, and relies on its Java client to report them.

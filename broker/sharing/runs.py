@@ -23,7 +23,9 @@ import msgspec
 
 
 class RecordState(IntEnum):
-    """The delivery state of a record in a share group, with the numbers stored in `__share_group_state`."""
+    """The delivery state of a record in a share group. The enum's values are the numbers that are stored in
+    `__share_group_state`.
+    """
 
     AVAILABLE = 0
     ACQUIRED = 1
@@ -205,7 +207,7 @@ class Runs:
         """Merges an acknowledged or archived run (offset range) with its neighbours in the same state.
 
         Finished runs are kept until the start offset passes them. One postponed record can hold the start offset back
-        for a long time. Merging keeps their memory small meanwhile.
+        for a long time. Meanwhile, merging reduces the memory that the finished runs use.
         """
         items, index = self.items, bisect_left(self.items, run.first_offset, key=_FIRST)
         if index == len(items) or items[index] is not run:

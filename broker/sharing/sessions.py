@@ -1,7 +1,7 @@
 """Share sessions: the partitions that a member fetches from this broker, and the epoch of the member's next request.
 
-Epoch 0 opens a session and replaces the member's previous session, but keeps the member's record locks. A session is
-closed by epoch -1, or when the connection that opened it ends. Counterpart: ShareSession, ShareSessionCache.
+Epoch 0 opens a session and replaces the member's previous session, but keeps the member's record locks. Epoch -1 closes
+a session. A session also closes when the connection that opened it ends. Counterpart: ShareSession, ShareSessionCache.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ class SessionPartition:
         self.topic: str | None = None
         """The topic's name; None until this broker knows the topic. It is kept after the topic is deleted."""
         self.is_new = True
-        """Whether the session has yet to fetch records from this partition."""
+        """True until the session first fetches from this partition."""
         self.must_report = True
         """Whether the next response must include the partition even if it has no records. That is so if the partition
         is new to the session or had an error.

@@ -1,4 +1,4 @@
-"""The settings of a share group that partition leaders need. Where the group sets no value, the broker's applies.
+"""The share group settings that partition leaders need. Where a group sets no value, the broker's setting applies.
 
 Counterpart: ShareGroupConfigProvider.
 """
@@ -28,9 +28,9 @@ class ShareSettings(NamedTuple):
     is_strict: bool | None = None
     """Whether a fetch gets at most `max_records` records, even if that splits a batch. If False, it gets whole batches.
 
-    None lets each share partition decide. It starts with whole batches, so a member may get more records than it asked
-    for. If a member then fails to process such an oversized delivery before its locks expire, the share partition
-    switches to the strict limit.
+    None lets each share partition decide. A share partition starts with whole batches, so a member may get more records
+    than it asked for. If a member then fails to process such an oversized delivery before its locks expire, the share
+    partition switches to the strict limit.
     """
     backoff_ms: int = 0
     backoff_max_ms: int = 300_000

@@ -1,8 +1,8 @@
-"""Serves one ShareFetch request: acquires records from its partitions in order, or waits until some are available.
+"""Serves one ShareFetch request: acquires records from one partition after another, or waits for records.
 
 The fetch completes when it has acquired records, when it times out, or when no partition is left to wait for. It
-acquires nothing until the partitions together have `min_bytes`, because the locks on records acquired earlier could
-expire during the wait. Counterpart: DelayedShareFetch.
+acquires nothing until the partitions together have `min_bytes`, because a record's lock could otherwise expire during
+the wait. Counterpart: DelayedShareFetch.
 """
 
 from __future__ import annotations

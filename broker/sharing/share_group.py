@@ -1,4 +1,4 @@
-"""The share partitions of one group that this broker leads, and the group's settings."""
+"""One share group's state on this broker: the group's settings, and the share partitions that this broker leads."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
 """A share partition: one partition as one share group consumes it. This module does a share partition's I/O.
 
 It loads the records' delivery state from the share coordinator, finds records in the log, and writes state changes
-back. One timer serves all locks and postponed records. A share partition is closed when this broker stops leading the
-partition, and then does nothing more. Counterpart: SharePartition.
+back. A single timer tracks when record locks expire, and when postponed records become due. A share partition is closed
+when this broker stops leading the partition, and then does nothing more. Counterpart: SharePartition.
 
 New records go to the waiting fetches in the order in which the fetches arrived. Once no records are left, the remaining
 fetches keep waiting. This way, a small append does not wake a hundred idle members.
@@ -14,8 +14,8 @@ as soon as one of these happens:
 - The last member leaves.
 - A member has waited for records for 10 s.
 
-The records at the start offset may be only in remote storage, and this node may have no access to it. Fetches then fail
-with KAFKA_STORAGE_ERROR, instead of skipping those records.
+The records at the start offset may be only in remote storage, and this node may have no access to remote storage.
+Fetches then fail with KAFKA_STORAGE_ERROR, instead of skipping those records.
 """
 
 from __future__ import annotations
@@ -60,14 +60,15 @@ from storage.readable_log import RemoteOffsetError
 logger = logging.getLogger(__name__)
 
 REMOTE_READ_BYTES: Final = 1 << 20
-"""The most bytes that a share fetch reads from remote storage.
+"""The maximum number of bytes that a share fetch reads from remote storage.
 
 The request's own size limit is usually 50 MB. But a member acquires only a few hundred records per fetch, so most of
 such a large read would be wasted.
 """
 SEARCHES_AT_ONCE: Final = 4
-"""The most log searches that a fetch makes in a row. If none of them finds a deliverable record, the fetch yields to
-the event loop. A search finds nothing if the offsets have no records, or if the records are aborted or delayed.
+"""The maximum number of log searches that a fetch makes in a row. If none of them finds a deliverable record, the fetch
+yields to the event loop. A search finds nothing if the offsets have no records, or if the records are aborted or
+delayed.
 """
 VERIFY_INTERVAL_S: Final = 5.0
 """How often a share partition checks that its state at the share coordinator has not been replaced.
@@ -76,7 +77,7 @@ An offset reset, for example, replaces the state. Each successful write to the c
 restarts this interval. So a separate request is needed only if members keep fetching without causing any writes.
 """
 IDLE_START_STORE_S: Final = 10.0
-"""How long the leader waits for a new group's first record before it stores the group's start offset anyway.
+"""How long the leader waits before it stores a new group's start offset, if there is no record to deliver.
 
 Apache Kafka waits indefinitely, which can skip records. Suppose a new group starts at the log end, and the leader
 changes before that offset is stored. Producers write to the new leader. At the group's next fetch, the new leader finds
@@ -97,7 +98,7 @@ _MEMBER_ERRORS: Final = {
     ErrorCode.FENCED_LEADER_EPOCH: ErrorCode.NOT_LEADER_OR_FOLLOWER,
     ErrorCode.FENCED_STATE_EPOCH: ErrorCode.NOT_LEADER_OR_FOLLOWER,
 }
-"""Maps the share coordinator's error codes to those that members get."""
+"""Maps the share coordinator's error codes to the error codes that are sent to the group's members."""
 _FENCING: Final = frozenset(
     {ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION}
 )
@@ -148,7 +149,7 @@ class SharePartition:
         self._state_epoch = 0
         self._stored_progress = NO_START_OFFSET, NO_COUNT
         """The latest progress that the share coordinator has confirmed, as (start offset, delivery complete count). The
-        count is the number of finished records after the start offset.
+        count is the number of records after the start offset that need no further delivery.
         """
         self._verify_due_s = 0.0
         self._is_verifying = self._is_paused = False
@@ -170,7 +171,7 @@ class SharePartition:
         self._is_reading_disk = False
         self._gap_finder = GapFinder(replica.settings.rules.max_decompressed_bytes)
         self.dead_letter_gap_finder = GapFinder(replica.settings.rules.max_decompressed_bytes)
-        """The `GapFinder` for reading the records that go to the dead letter topic.
+        """The `GapFinder` that detects offsets without a record while records are read for the dead letter topic.
 
         These reads run concurrently with fetches, so they cannot share the fetches' `GapFinder`.
         """
@@ -365,8 +366,8 @@ class SharePartition:
     def _ensure_start_stored(self) -> None:
         """Stores the group's start offset at the share coordinator if none is stored yet.
 
-        Otherwise the next leader would apply `share.auto.offset.reset` again, and `latest` would skip the records
-        written so far.
+        Without a stored offset, the next leader would apply `share.auto.offset.reset` again, and `latest` would skip
+        the records written so far.
         """
         if not self._is_start_stored and self._records is not None and self.failure is None:
             self._store_start()
@@ -411,7 +412,7 @@ class SharePartition:
     def available_bytes(self, max_bytes: int, settings: ShareSettings) -> int:
         """Estimates how many bytes a fetch could get now, for comparison with the fetch's `min_bytes`.
 
-        Returns `max_bytes` if that cannot be estimated, so that the fetch tries to acquire records.
+        Returns `max_bytes` if no estimate is possible, so that the fetch tries to acquire records.
         """
         offset, replica_log = self.next_offset(settings), self.replica.log
         if offset is None:
@@ -475,8 +476,8 @@ class SharePartition:
         return None
 
     def _find(self, search: BatchQuery) -> FoundBatches | None:
-        """Finds the batches for a fetch. If that needs the disk or remote storage, this starts the read and returns
-        None. The waiting fetches are woken when the read is done.
+        """Finds the batches for a fetch. If they must be read from disk or remote storage, this method starts the read
+        and returns None. The waiting fetches are woken when the read is done.
         """
         replica_log = self.replica.log
         end_offset = readable_end(replica_log, search.is_read_committed)
@@ -703,8 +704,8 @@ class SharePartition:
 
 
 def _run_views(runs: Runs, now_s: float) -> list[RunView]:
-    """Describes the runs (offset ranges in one state) for `barnabas explain group`. Adjacent runs that would look the
-    same in the output are merged.
+    """Describes the runs (ranges of records that have the same delivery state) for `barnabas explain group`. Adjacent
+    runs that would look the same in the output are merged.
     """
     views: list[RunView] = []
     for run in runs.items:

@@ -1,4 +1,6 @@
-"""The interface of share groups to the rest of the node. The other modules of the package are imported on first use."""
+"""The interface between share groups and the rest of the node. The other modules of the package are imported on first
+use.
+"""
 
 from __future__ import annotations
 
@@ -49,8 +51,8 @@ class SharingService:
         return (view for each in partitions if (view := each.view()) is not None)
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
-        """Closes the share partitions that this broker no longer leads. This publisher must run after the replicas have
-        their new roles.
+        """Closes the share partitions that this broker no longer leads. Call this only after the replicas have taken
+        their new roles from the same metadata.
         """
         if self._manager is not None:
             self._manager.on_metadata(delta)

@@ -5,13 +5,13 @@ failure or an unclean election truncates the partition to offset 90. The state s
 from 90 on, which the state marks as already processed. Apache Kafka would never deliver these records.
 
 Once the log has grown past 100 again, its end offset no longer reveals the loss. But the leader epochs do. The state
-includes the epoch of the last leader that used it, say 5. The log shows that the records from offset 90 on were written
-in epoch 6. The leader of epoch 5 cannot have delivered them, so the state must refer to lost records.
+includes the epoch of the leader that last used the state, say 5. The log shows that the records from offset 90 on were
+written in epoch 6. The leader of epoch 5 cannot have delivered them, so the state must refer to lost records.
 
 This test can give a false alarm, because the state's epoch can also be outdated for harmless reasons, such as an offset
-reset (see `find_truncation`). In case of doubt, the broker looks at a list that the controller keeps: the elections
-that may have lost records. The state is repaired if a listed election explains the loss. The state is also repaired if
-the list is incomplete.
+reset (see `find_truncation`). If the test is inconclusive, the broker consults the controller's list of elections that
+may have lost records. The state is repaired if a listed election explains the loss. The state is also repaired if the
+list is incomplete.
 
 The repair happens only when a member fetches from the partition. Until then, the reported lag is too low.
 """
@@ -44,7 +44,8 @@ def recover_state(
     """Reads and, if necessary, repairs a share partition's stored state. Returns that state, or the first error.
 
     This generator does no I/O. It yields each call to the share coordinator, and the caller sends the result back in.
-    The `leader_epoch` in the returned state is the one that was stored before the recovery, not the current one.
+    The `leader_epoch` in the returned state is the epoch that was stored before the recovery, not the current leader
+    epoch.
     """
     summary = yield ReadSummary()
     if summary.error:
@@ -105,11 +106,11 @@ def _end_of(stored: StateResult) -> int:
 
 
 def _repair_calls(stored: StateResult, leader_epoch: int, end_offset: int) -> list[Call]:
-    """Returns the two share coordinator calls that cut the stored state off at `end_offset`.
+    """Returns the two share coordinator calls that truncate a share partition's stored state to `end_offset`.
 
-    The first is `Initialize`, the only call that can lower the start offset. But it also clears the rest of the state.
-    So the second call, a `Write`, restores the state of the offsets below `end_offset`. If that write is lost, some
-    records are delivered twice.
+    The first call is `Initialize`, because no other call can lower the start offset. But `Initialize` also clears the
+    rest of the state. So the second call, a `Write`, restores the state of the offsets below `end_offset`. If that
+    write is lost, some records are delivered twice.
     """
     start_offset = min(stored.start_offset, end_offset)
     kept: list[StateBatch] = [

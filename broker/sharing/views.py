@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 
 class ShareCounters:
-    """The counters behind the share group metrics. All count records, except `session_evictions`.
+    """The counters behind the share group metrics. Every counter except `session_evictions` counts records.
 
     Counterpart: ShareGroupMetrics, SharePartitionMetrics.
     """
@@ -30,8 +30,8 @@ class ShareCounters:
         self.over_delivery_limit = 0
         self.dead_letters = 0
         self.dead_letters_failed = 0
-        """The number of records that were archived without a dead letter, because the dead letter topic could not be
-        used or rejected them.
+        """The number of records that were archived without a dead letter, because the dead letter topic was unusable or
+        rejected the write.
         """
         self.dead_letters_without_value = 0
         """The number of dead letters that were written without the original value, although the group is configured to
@@ -59,9 +59,9 @@ class RunView(NamedTuple):
 class LockTimeout(NamedTuple):
     at_ms: int
     records: int
-    """How many records of one fetch were unfinished when their lock expired."""
+    """How many records of one fetch were still unacknowledged when their lock expired."""
     max_records: int
-    """The maximum number of records that the member had asked for, in the fetch whose record locks expired."""
+    """The `max_records` of the fetch request that acquired these records."""
 
 
 class PartitionView(NamedTuple):
@@ -70,7 +70,7 @@ class PartitionView(NamedTuple):
     partition: int
     start_offset: int
     end_offset: int
-    """The end of the offsets that the share partition tracks. No record at or after this offset has been delivered
+    """The end of the offset range that the share partition tracks. No record at or after this offset has been delivered
     yet.
     """
     is_full: bool

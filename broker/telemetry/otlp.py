@@ -1,8 +1,9 @@
 """Parses the metrics that clients push: OpenTelemetry's MetricsData, in Protocol Buffers.
 
-Only the fields that Kafka clients send are read: names, sums and gauges, with their attributes. Other fields are
-skipped. The nesting depth and the number of points are bounded, so malformed input costs no more than valid input. The
-library opentelemetry-proto is not used, because it would take more memory than the rest of this package.
+Only the fields that Kafka clients send are read: metric names, and the data points of sums and gauges with their
+attributes. Other fields are skipped. The nesting depth and the number of data points are bounded, so malformed input
+costs no more than valid input. The library opentelemetry-proto is not used, because it would take more memory than the
+rest of this package.
 """
 
 from __future__ import annotations
@@ -82,7 +83,7 @@ def _number(point: memoryview) -> float | None:
 
 
 def _attributes(message: memoryview, number: int) -> Attributes:
-    """Decodes the OpenTelemetry attributes in the protobuf field with this number. Attributes whose value is not a
+    """Decodes the OpenTelemetry attributes in field `number` of a protobuf message. Attributes whose value is not a
     string, boolean or number are skipped.
     """
     attributes: Attributes = {}
@@ -106,7 +107,7 @@ def _attributes(message: memoryview, number: int) -> Attributes:
 
 
 def _messages(message: memoryview, number: int) -> Iterator[memoryview]:
-    """Yields each nested protobuf message in the field with this number."""
+    """Yields the messages that are nested in field `number` of a protobuf message."""
     for found, value in _fields(message):
         if found == number:
             if not isinstance(value, memoryview):

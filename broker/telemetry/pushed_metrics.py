@@ -1,10 +1,10 @@
 """Stores the metrics that clients push, for the Prometheus page.
 
-- A series is kept until its client has been silent for three push intervals. Prometheus can therefore still scrape the
-  last values of a client that has just stopped.
+- A series is kept until its client has pushed nothing for three push intervals. Prometheus can therefore still scrape
+  the last values of a client that has just stopped.
 - Clients choose the metric names, and must not be able to imitate the node's own metrics. So each name is sanitized and
   gets the prefix `kafka_client_`, which none of the node's own metrics has.
-- Memory is bounded: data points that do not fit are dropped and counted.
+- Memory is bounded: data points that would exceed the size limit are dropped and counted.
 
 This module does no I/O, apart from reading the clock. Counterpart: a ClientTelemetryReceiver.
 """

@@ -3,7 +3,7 @@
 An operator creates a subscription with `kafka-client-metrics.sh`. The subscription names metrics and a push interval,
 and selects clients. It reaches this module through the cluster's metadata.
 
-A client fetches its subscription, and the broker assigns it an instance id. The client then pushes its metrics once per
+A client fetches its subscription, and gets an instance id from the broker. The client then pushes its metrics once per
 interval, until the broker tells it that the subscription has changed. A request that comes too early is rejected. The
 first push may come at any time, because clients randomize its delay.
 
@@ -74,10 +74,10 @@ class ClientInstance:
         self.attributes = attributes
         """The client's attributes, such as its client id, by which a metrics subscription can select clients."""
         self.version = -1
-        """The version of the broker's subscriptions from which `self.wanted` was computed.
+        """The version number that the broker's subscriptions had when `self.wanted` was computed.
 
-        `self.wanted` says which metrics this client should push. The broker increases its version whenever a
-        subscription changes. Once the broker's version differs from this field, `self.wanted` must be computed again.
+        `self.wanted` says which metrics this client should push. The broker increases the version number whenever a
+        subscription changes. Once the current number differs from this field, `self.wanted` must be computed again.
         """
         self.wanted = ClientSubscription(0, (), DEFAULT_INTERVAL_MS)
         self.requested_ms: int | None = None
@@ -85,7 +85,8 @@ class ClientInstance:
         self.seen_ms = 0
         self.last_error = ErrorCode.NONE
         self.is_ending = False
-        """Whether the client has sent its last push before closing, which has the `terminating` flag."""
+        """Whether the client has sent a push with the `terminating` flag, which marks its last push before it
+        closes."""
 
     @property
     def lifetime_ms(self) -> int:
@@ -96,7 +97,8 @@ class ClientInstance:
 class Subscriptions:
     def __init__(self, max_bytes: int, clock: Clock, random: Random) -> None:
         self.max_bytes = max_bytes
-        """`telemetry.max.bytes`: the maximum size of one push, both compressed and uncompressed."""
+        """`telemetry.max.bytes`: the maximum size of one push of metrics. The limit applies both before and after
+        decompression."""
         self._clock = clock
         self._random = random
         self._subscriptions: list[Subscription] = []

@@ -15,6 +15,6 @@ never changes the log start offset or the leader epochs of the remote records. T
 - As a follower, the broker does not adopt the leader's new log start offset. DeleteRecords requests to the leader then
   time out.
 - The broker refuses to move the log between directories, with POLICY_VIOLATION.
-- The broker leaves a deleted topic's objects in the store.
+- When a topic is deleted, the broker leaves its objects in the store.
 - The broker's replica stays out of sync if it needs remote records to catch up.
 """

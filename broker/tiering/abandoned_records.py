@@ -46,8 +46,8 @@ class AbandonedRecords:
         start offset.
 
         The operator can switch the cluster to a new object store (`barnabas.tiered.accept.store`). Records that exist
-        only in the old store then become unreadable. So each log is searched once after each switch. If the search
-        finds unreadable records, it is repeated until those records are readable again or deleted.
+        only in the old store then become unreadable. So each log is searched after each switch. If a log has unreadable
+        records, its search is repeated until those records are readable again or deleted.
         """
         store_id = self._context.config.barnabas_tiered_accept_store
         if not store_id or not replica.state.is_leader or not self._context.guards.may_write():
@@ -80,10 +80,10 @@ class AbandonedRecords:
         return offset
 
     def describe(self) -> dict[str, str]:
-        """Returns a message for `doctor` about each log that starts with unreadable records.
+        """Describes each log that starts with unreadable records, for `doctor`.
 
-        The keys have the form `PARTITION@FIRST_READABLE_OFFSET`, such as `orders-0@500`. As a side effect, this method
-        drops the search results for logs that this broker no longer leads.
+        The result's keys have the form `PARTITION@FIRST_READABLE_OFFSET`, such as `orders-0@500`. As a side effect,
+        this method drops the search results for logs that this broker no longer leads.
         """
         self._searches = {
             replica: each

@@ -12,7 +12,7 @@ evidently read more than once. Such a block stays for as long as there is room (
 
 By default, blocks are downloaded up to 8 MiB ahead of a consumer.
 
-A small cache works differently, depending on its configured size:
+A cache with a small configured size works differently:
 
 - From 8 KiB to 16 MiB, the cache uses smaller blocks, and so makes more requests to the object store.
 - Below 8 KiB (for example 0), the blocks would be too small to be useful. So the cache exceeds its configured size: it
@@ -37,12 +37,14 @@ from storage.remote.segment_jobs import DownloadRange
 
 _TEMPORARY_NAME: Final = ".remote-block-{node_id}.tmp"
 _FREE_SPACE_SHARE: Final = 4
-"""The cache may use at most a quarter of the available disk space: the free space plus the cache's current size."""
+"""The cache may use at most the available disk space divided by this number. The available space is the free space plus
+the cache's current size.
+"""
 _HELD_SHARE: Final = 0.5
-"""The fraction of the cache that reads from remote storage may reserve.
+"""The maximum fraction of the cache that reads from remote storage may reserve.
 
-A read reserves space when it starts, and keeps it until a fetch has used the result. The rest of the cache keeps the
-blocks that consumers will need for their next fetches.
+A read reserves space when it starts, and releases the space once a fetch has used the result. The rest of the cache is
+for the blocks that consumers will need for their next fetches.
 """
 PASSED_BLOCKS: Final = 8
 """How many blocks stay cached after a consumer has read past them, so that other consumers close behind it can use
@@ -81,7 +83,7 @@ class SegmentBlocks:
 
     def read_ahead(self, first: int) -> None:
         """Starts downloading the segment's next blocks, from block number `first` on, before a consumer asks for them.
-        Stops if that would delay other downloads.
+        Stops early if reading ahead would delay other downloads.
         """
         blocks = self._cache.blocks
         # Blocks that are evicted before they are read would be downloaded twice.
@@ -158,7 +160,7 @@ class BlockCache:
             self.blocks.trim()
 
     def is_new(self, key: _BlockKey) -> bool:
-        """Whether the block is cached, and no consumer is known to have finished reading it."""
+        """Whether the block is cached but, as far as is known, no consumer has finished reading it."""
         return key in self.blocks and key not in self._ever_passed
 
     def mark_passed(self, key: _BlockKey) -> None:

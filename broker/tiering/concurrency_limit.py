@@ -1,4 +1,4 @@
-"""A semaphore whose size may change at run time. Waiters enter in order of arrival."""
+"""A semaphore whose size may change at run time. Waiters acquire it in order of arrival."""
 
 from __future__ import annotations
 

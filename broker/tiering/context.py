@@ -31,7 +31,7 @@ class Guards(Protocol):
         """Whether this broker may copy, expire and delete remote segments at all."""
 
     def may_delete(self, segment: RemoteSegment) -> bool:
-        """Whether the objects of a segment may be removed now.
+        """Whether a remote segment's objects may now be removed from the object store.
 
         The segment's `event_timestamp_ms` is the time at which it entered DELETE_STARTED.
         """
@@ -42,14 +42,15 @@ class Guards(Protocol):
         A backup point is a point in time to which the cluster can be restored. The result is the timestamp that a
         backup point would get if it were written now, or 0 if there is no backup.
 
-        Backup points from before the event may still need the segment, so `may_delete` keeps the segment's objects
-        until those points expire. That requires a correct timestamp on the event. For example, a backup point is
-        written at 12:00, and the segment's deletion starts at 12:01. A broker with a slow clock might stamp the event
-        11:59. The backup point would then seem not to need the segment, and the objects would be deleted too early.
+        Backup points from before the DELETE_STARTED event may still need the segment, so `may_delete` keeps the
+        segment's objects until those points expire. That requires a correct timestamp on the event. For example, a
+        backup point is written at 12:00, and the segment's deletion starts at 12:01. A broker with a slow clock might
+        stamp the event 11:59. The backup point would then seem not to need the segment, and the objects would be
+        deleted too early.
         """
 
     def damaged_segments(self) -> Iterable[Uuid]:
-        """Returns the remote segments that a check of the backup could not read."""
+        """Returns the remote segments that were found to be unreadable when the backup was checked."""
 
 
 @dataclass(slots=True)
@@ -83,7 +84,7 @@ class TieringContext:
     new_connections: Callable[[], BrokerConnections]
     guards: Guards
     counters: defaultdict[str, TopicCounters] = field(default_factory=lambda: defaultdict(TopicCounters))
-    """The counters of each topic, by name. The counts of deleted topics are kept under the empty name, so that the
+    """The counters of each topic, by topic name. The counts of deleted topics are kept under the key "", so that the
     totals never decrease.
     """
 
@@ -100,8 +101,8 @@ class TieringContext:
         """Returns `end_offset`, or a lower offset if the partition's replicas may have different records below
         `end_offset`. The lower offset is that of the first known or suspected difference.
 
-        The object store can hold only one version of the records, and the operator must choose that version. Until
-        then, copying to the store and local retention both stop at the first difference.
+        The object store can hold only one version of the records, and the operator must choose that version. Until the
+        operator has chosen, copying to the store and local retention both stop at the first difference.
         """
         offset = self.replicas.find_difference(replica.topic_partition, replica.topic_id)
         return end_offset if offset is None else min(offset, end_offset)

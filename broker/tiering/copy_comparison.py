@@ -32,8 +32,8 @@ def find_readable_end(segment: RemoteSegment, lineage: Lineage) -> int:
     Only records that a consumer or a restore might read from the segment need to be compared:
 
     - A consumer reads the segment only as far as the segment's leader epochs match those of the local log (`lineage`).
-    - A restore from the backup prefers the segment with the highest epoch. So a restore could read the whole segment,
-      if the segment has a later epoch than the local log.
+    - A restore from the backup prefers the segment with the highest epoch. So if the segment's last epoch is higher
+      than the local log's epoch at the same offset, a restore could read the whole segment.
 
     The result is never beyond the end of the local log.
     """
@@ -88,7 +88,8 @@ class CopyComparison:
     async def _read(self, segment: RemoteSegment, offset: int, end_offset: int) -> list[RecordBatch] | None:
         """Reads batches from a remote segment. Returns None instead of raising if that fails.
 
-        Even while the object store is down, the operator must be able to choose among diverged replicas.
+        A failed read must not abort the comparison, because the operator must be able to choose among diverged replicas
+        even while the object store is down.
         """
         if self._is_store_failing:
             return None

@@ -10,8 +10,8 @@ Each copy has these steps:
 Step 2 precedes the upload, so the object store never has an unrecorded object. Local retention may delete the segment
 only after step 4.
 
-No copy starts while the store's health check fails. A segment is also not copied if the replicas may have different
-records in it. `failed_copies.py` limits the attempts, and `deletion.py` removes the objects of failed attempts.
+No copy starts while the store's health check fails. A segment is also not copied if its records may differ between the
+replicas. `failed_copies.py` limits the attempts, and `deletion.py` removes the objects of failed attempts.
 
 Counterpart: RemoteLogManager.RLMCopyTask.
 """
@@ -64,8 +64,8 @@ def uncopied_segments(log: Log) -> Sequence[Segment]:
 def is_copy_due(segments: Sequence[Segment], config: LogConfig, now_ms: int) -> bool:
     """Whether the first of `segments` should be copied to remote storage now.
 
-    The segment is due once it is older than remote.copy.lag.ms, or once the segments after it add up to
-    remote.copy.lag.bytes. This may read the segment's time index.
+    The segment is due once it is older than remote.copy.lag.ms, or once the total size of the later segments reaches
+    remote.copy.lag.bytes. This function may read the segment's time index.
     """
     if config.copy_lag_ms == 0 or config.copy_lag_bytes == 0:
         return True

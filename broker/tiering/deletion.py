@@ -7,14 +7,15 @@ The partition's leader does this. A deleted topic has no leader, so the work fal
 `__remote_log_metadata` partition that holds the topic's events. All progress is stored in `__remote_log_metadata`, so
 another broker can continue after a failure.
 
-Other clusters may share the store's prefix. So this module never lists the store. It removes an object only if the
-object's segment is in this cluster's metadata.
+Other clusters may write to the same object store under the same key prefix. So this module never lists the store. It
+removes an object only if the object's segment is in this cluster's metadata.
 
 Some deletions have to wait:
 
 - A failed copy is deleted only once its records are in another copy, or lie below the log start offset.
 - An upload that timed out may still arrive, and would recreate a deleted object. So the deletion of a failed copy waits
-  for `barnabas.tiered.failed.copy.delete.delay.ms` before DELETE_STARTED, and equally long after it.
+  for `barnabas.tiered.failed.copy.delete.delay.ms` before DELETE_STARTED, and for the same time again before removing
+  the objects.
 - If the cluster has a backup, a segment is kept for as long as the backup may need it.
 
 Counterpart: RemoteLogManager.RLMExpirationTask and deleteRemoteLogPartition, which makes a single attempt.
@@ -100,7 +101,7 @@ class SegmentDeleter:
 
     def report(self) -> None:
         """Reports the topics that are no longer tiered but still have remote segments. Their segments are kept, because
-        no setting confirms that they may be deleted.
+        the user has not confirmed the deletion with `remote.log.delete.on.disable`.
         """
         context, details = self._context, {}
         self._disabled.intersection_update(context.image().topics.by_id)
@@ -128,7 +129,7 @@ class SegmentDeleter:
         return key[0] not in self._context.image().topics.by_id
 
     async def _step(self, key: PartitionKey) -> bool:
-        """Deletes one batch of a partition's unneeded remote segments. Returns whether more may be left."""
+        """Deletes a limited number of a partition's unneeded remote segments. Returns whether more may be left."""
         if not self._is_responsible(key):
             return False
         replica = self._context.replicas.find_by_id(*key)
@@ -175,7 +176,7 @@ class SegmentDeleter:
         )
 
     async def _expire_held(self, replica: Replica, start_offset: int, now_ms: int) -> int:
-        """Applies retention to a partition's local segments if its replicas have diverged. Returns the new log start
+        """If a partition's replicas have diverged, applies retention to its local segments. Returns the new log start
         offset.
 
         Normally a segment of a tiered log expires only after it has been copied to remote storage. But copying stops at
@@ -231,8 +232,8 @@ class SegmentDeleter:
     # Deleting.
 
     async def _remove_objects(self, key: PartitionKey) -> bool:
-        """Takes a batch of remote segments in the state DELETE_STARTED, and deletes their objects from the store.
-        Returns whether more such segments may be left.
+        """Takes a limited number of remote segments in the state DELETE_STARTED, and deletes their objects from the
+        store. Returns whether more such segments may be left.
 
         Once a segment is in the remote log metadata, only this method deletes its objects.
         """

@@ -17,7 +17,7 @@ from storage.remote.errors import StoreUnavailableError
 V = TypeVar("V")
 
 MAX_DOWNLOADS: Final = 256
-"""The maximum number of downloads that are running or waiting for the I/O process."""
+"""The maximum number of unfinished downloads, including those that are still waiting for the I/O process."""
 
 
 class CacheLimits(NamedTuple):

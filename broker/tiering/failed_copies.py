@@ -3,8 +3,8 @@ uploads add to the remote log metadata.
 
 An upload that timed out may still complete later, and must not overwrite the objects of a newer attempt. So each
 attempt normally gets a new segment id, which adds an entry to the metadata. After ATTEMPTS_MAX failures for one
-segment, no more ids are added. The next attempt waits until the oldest attempt can no longer complete, and reuses that
-attempt's id.
+segment, the segment gets no more new ids. The next attempt waits until the oldest attempt can no longer complete, and
+reuses that attempt's id.
 """
 
 from __future__ import annotations

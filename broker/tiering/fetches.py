@@ -34,7 +34,7 @@ logger = logging.getLogger(__name__)
 
 PAUSE_MIN_S: Final = 2.5
 PAUSE_MAX_S: Final = 900.0
-"""The longest pause between two fetches that the broker expects from a consumer.
+"""The longest time that a consumer is expected to pause between two fetches.
 
 The broker measures each consumer's pauses to decide how long to keep the result of a remote read. A measured pause
 counts as at least `PAUSE_MIN_S`, and at most this value.
@@ -42,12 +42,12 @@ counts as at least `PAUSE_MIN_S`, and at most this value.
 TAKEN_EXPIRY_S: Final = 1.0
 """How long the result of a remote read is kept after a fetch has used it.
 
-The same fetch may need the result a second time. If the data of another partition is not in the page cache, the fetch
-waits for the local disk. Afterwards, the fetch reads all its partitions again.
+The same fetch may need the result a second time. That happens if the data of another partition is not in the page
+cache. The fetch then waits for the local disk, and afterwards reads all its partitions again.
 """
 SWEEP_S: Final = 1.0
 KNOWN_MAX: Final = 20_000
-"""The most remote reads that each of these three collections may hold:
+"""The maximum number of remote reads in each of these three collections:
 
 - the reads that wait to start;
 - the finished reads whose result no fetch has used yet;

@@ -2,8 +2,8 @@
 
 The records that the follower needs next exist only in remote storage, and the follower does not copy them. Instead, it
 picks a remote segment, empties its own log, and continues at the offset after that segment. It loads the leader epochs
-and the producer state from the segment's indexes. The segment must reach the start of the leader's local log, so that
-the leader can serve all later records.
+and the producer state from the segment's indexes. There must be no gap between that segment and the start of the
+leader's local log, so that the leader can serve all later records.
 
 The follower first asks the leader to confirm that the whole segment is part of the leader's log. Apache Kafka checks
 only one of the segment's offsets.

@@ -1,10 +1,10 @@
 """Deletes the local segments of a tiered log, after this broker has verified that their copies are in the object store.
 
-The remote log metadata proves only that some broker once uploaded a copy, to whichever store that broker had
-configured. The objects may be gone by now. Or this broker may be configured with a different store, or lack the
-permission to read. So every replica checks each copy itself, just before it deletes the local segment.
+The remote log metadata proves only that some broker once uploaded a copy, to whichever store that broker was using. The
+objects may be gone by now. Or this broker may be configured with a different store, or lack the permission to read. So
+every replica checks each copy itself, just before it deletes the local segment.
 
-If a copy is missing or wrong, the leader uploads the segment again. The first copy stays in the metadata, because it
+If a copy is missing or wrong, the leader uploads the segment again. The earlier copy stays in the metadata, because it
 may still exist in a different store.
 
 Local retention also rolls the active segment if it is past the local retention limit.
@@ -31,16 +31,16 @@ from protocol.ids import Uuid
 from storage.remote.errors import DamagedCopyError, StoreError
 
 CHECKED_AT_ONCE: Final = 32
-"""The most remote copies that are verified in one step, before their local segments are deleted. The number is small,
-so that little time passes between a copy's check and the deletion.
+"""The maximum number of remote copies that are verified in one step, before their local segments are deleted. The
+number is small, so that little time passes between a copy's check and the deletion.
 
 A step exceeds this limit if the first local segment alone spans more remote copies.
 """
 CONCURRENCY: Final = 2
 RETRY_S: Final = 5.0
 COPIES_MAX: Final = 3
-"""The most times that one segment is copied to remote storage, including copies that were lost. Without a limit, a
-store that loses every object would cause endless uploads.
+"""The maximum number of times that one segment is copied to remote storage, including copies that were lost. Without a
+limit, a store that loses every object would cause endless uploads.
 """
 
 
@@ -75,8 +75,8 @@ class LocalRetention:
         return failure.damaged if failure is not None and is_copying else frozenset()
 
     async def _step(self, replica: Replica) -> bool:
-        """Verifies the remote copies of some expired local segments, and deletes those segments. Returns whether more
-        may be left.
+        """Verifies the remote copies of some expired local segments, and deletes those segments. Returns whether
+        another step may find more segments to delete.
         """
         log, truncations = replica.log, replica.log.truncations
         if replica.is_stopped or not log.config.is_tiered:
@@ -102,8 +102,9 @@ class LocalRetention:
         return deleted > 0 and failure is None and checked_end < due_end
 
     async def _due_end(self, replica: Replica) -> int:
-        """Returns the offset up to which local segments are due for deletion by local retention. This trusts what the
-        remote log metadata says about their remote copies, so the caller must still verify those copies.
+        """Returns the offset up to which local segments are due for deletion by local retention. This method trusts
+        what the remote log metadata says about the segments' remote copies, so the caller must still verify those
+        copies.
         """
         log = replica.log
         copied_end = self._metadata.segments_of(replica).copied_end(
@@ -114,7 +115,7 @@ class LocalRetention:
         return await self._context.read_lane(log).run(log.local_retention_end, copied_end, now_ms)
 
     async def _check_copies(self, replica: Replica, due_end: int) -> tuple[int, _Failure | None]:
-        """Verifies the remote copies up to `due_end`, a limited number at a time.
+        """Verifies the remote copies up to the offset `due_end`. One call verifies only a limited number of copies.
 
         Returns (offset, failure). All copies below the offset are intact. The failure is what stopped the check, or
         None.

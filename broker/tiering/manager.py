@@ -4,8 +4,8 @@ The work is done in rounds. A round goes through all tiered replicas, and queues
 every remote.log.manager.task.interval.ms, and soon after changes of the cluster's metadata. A round looks only at the
 current state, so work that has failed is simply found again by the next round.
 
-Nothing here holds up the node's start: `__remote_log_metadata` is loaded while the node serves. Counterpart:
-RemoteLogManager.
+Nothing here delays the node's start: `__remote_log_metadata` is loaded while the node already serves requests.
+Counterpart: RemoteLogManager.
 """
 
 from __future__ import annotations
@@ -129,7 +129,8 @@ class RemoteLogManager:
     def _update_tiered_end(self, replica: Replica, *, is_appended: bool = False) -> None:
         """Recomputes the offset up to which the log is copied to remote storage.
 
-        Set `is_appended` if the only change is one more copied segment. The search then starts from the previous value.
+        Set `is_appended` if the only change is one more copied segment. The computation then continues from the
+        previously computed offset.
         """
 
         def update() -> None:

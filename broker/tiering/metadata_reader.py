@@ -7,7 +7,8 @@ can keep handling requests.
 After startup, the reader asks for each partition's end offset. The partition is *loaded* once it has been read up to
 that offset. Until then, the `RemoteLogState` may lack segments that exist.
 
-Counterpart: ConsumerTask, which reads only the partitions of its replicas, and starts over for each new replica.
+Counterpart: ConsumerTask, which reads only the partitions that the broker's own replicas need, and starts over for each
+new replica.
 """
 
 from __future__ import annotations
@@ -168,9 +169,8 @@ class MetadataReader:
                 await asyncio.sleep(LONGEST_RETRY_S)
 
     async def _read_once(self, leader: _Leader, cursors: list[Cursor]) -> None:
-        """Fetches once from a leader, and applies the records. Raises ApiError only if no partition made progress, so
-        that a failing partition does not slow down the others.
-        """
+        """Fetches once from a leader, and applies the records. A partition's error is raised as ApiError only if no
+        partition made progress. That way, one failing partition does not slow down the others."""
         failure: ErrorCode | None = None
         if unmeasured := [each for each in cursors if each.end_offset is None]:
             for cursor, offset in (await leader.offsets(unmeasured, LATEST)).items():

@@ -1,12 +1,13 @@
-"""`__remote_log_metadata`: creates the topic, writes events to it, and offers the state that its records describe.
+"""`__remote_log_metadata`: creates the topic, writes events to it, and provides the state that is built from these
+events.
 
 A write returns once the broker's own reader has read the events back and applied them, so the state never holds
 anything uncommitted. A retried write may be stored twice, and the duplicate may even follow later writes. The state
 ignores such duplicates.
 
-The topic is never compacted, even if its `cleanup.policy` says so. Its records are synced to disk before they are
-committed. A local segment is deleted once the record of its remote copy is committed, so a power failure must not lose
-that record.
+The topic is never compacted, even if its `cleanup.policy` asks for compaction. Its records are synced to disk before
+they are committed. A local segment is deleted once the record of its remote copy is committed, so a power failure must
+not lose that record.
 
 Counterpart: TopicBasedRemoteLogMetadataManager, ProducerManager, RemoteLogMetadataTopicPartitioner.
 """
@@ -117,8 +118,8 @@ class MetadataTopic:
         return self.state.partition(*key)
 
     def is_led_here(self, key: PartitionKey) -> bool:
-        """Whether this broker leads the partition of `__remote_log_metadata` that holds the given partition's
-        events.
+        """Whether this broker leads the `__remote_log_metadata` partition that holds the events of the user partition
+        `key`.
         """
         topic = self._reader.topic
         if topic is None:

@@ -3,8 +3,8 @@
 It is a token bucket whose balance may become negative. For example, at 1 MB/s, a segment of 100 MB delays the next
 transfer by up to 100 seconds.
 
-Counterpart: RLMQuotaManager, which forgets a transfer when its sample window ends. Kafka therefore transfers at least
-one segment per window, however low the limit is.
+Counterpart: RLMQuotaManager, which forgets a transfer when its sample window ends. The next transfer may then start. So
+Kafka transfers at least one segment per window, however low the limit is.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
-"""Reads a tiered log below its local log start offset: records with their aborted transactions, and offsets by
-timestamp.
+"""Reads the part of a tiered log that is below the local log start offset. Fetches records, lists the aborted
+transactions among them, and looks up offsets by timestamp.
 
 After an unclean election, a remote segment may end with records that the log has discarded. Unlike in Apache Kafka, a
 read stops where the segment diverges from the log, so a consumer never gets those records.
@@ -42,12 +42,12 @@ logger = logging.getLogger(__name__)
 
 ERROR_INTERVAL_S: Final = 60.0
 ERROR_DELAY_S: Final = 0.2
-"""The delay before a failed or empty remote read returns. Some clients fetch again at once, and each fetch would be a
-request to a failing store.
+"""The delay before a failed or empty remote read returns. Some clients fetch again at once. Without the delay, they
+would flood a failing object store with requests.
 """
 PREFETCHES_MAX: Final = 4
 PREFETCH_BYTES: Final = 4 << 20
-"""When a remote read gets within this many bytes of the end of its segment, it starts downloading the next segment."""
+"""When a remote read gets within this many bytes of the end of its segment, the download of the next segment starts."""
 FAILURE_REPORTED_S: Final = 60.0
 
 
@@ -280,7 +280,7 @@ class RemoteLogReader:
         """Returns the offset and timestamp of the record with the largest timestamp.
 
         There are two differences from Apache Kafka. Remote segments are included, so that tiering does not change the
-        result. And records below the log start offset are left out.
+        result. Records below the log start offset are ignored.
         """
         log, limit = replica.log, replica.settings.rules.max_decompressed_bytes
         with self._reporting_errors(replica):
@@ -316,7 +316,7 @@ def _first_gap(segments: list[RemoteSegment], lineage: Lineage, offset: int, end
     """Returns the first offset whose record is in none of the remote segments, or None if there is no such gap. Only
     the range from `offset` up to `end_offset` is searched.
 
-    A segment counts only as far as it matches the log's leader epochs (`lineage`).
+    A segment counts only up to the offset at which it diverges from the log's leader epochs (`lineage`).
     """
     for segment in sorted(segments, key=attrgetter("start_offset")):
         if segment.start_offset > offset:

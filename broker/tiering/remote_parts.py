@@ -36,8 +36,7 @@ class RemoteParts:
 
     def unreferenced(self, replica: Replica) -> Sequence[RemoteSegment]:
         """Returns the remote segments that hold records which are not part of the replica's log. An unclean election
-        can leave such segments. The result dates from the last time that the log was compared with its remote segments.
-        """
+        can leave such segments. The result is cached from the log's last comparison with its remote segments."""
         found = self._inspections.get(replica)
         return () if found is None else found.unreferenced
 
@@ -73,7 +72,7 @@ class RemoteParts:
         await self._apply(replica, part)
 
     def _inputs(self, replica: Replica) -> tuple[object, ...]:
-        """Returns a snapshot of the state that affects the comparison of a log with its remote segments.
+        """Returns a snapshot of the inputs for comparing a log with its remote segments.
 
         The caller repeats the comparison whenever the snapshot changes. Two routine events need no new comparison, and
         leave the snapshot unchanged: the upload of a segment, and the deletion of a segment by this replica.
@@ -99,7 +98,7 @@ class RemoteParts:
         `other_gaps` holds messages about further gaps, which the caller has found (abandoned_records.py). These
         messages are added to the report.
 
-        This method also drops the cached results for logs that are stopped or no longer tiered.
+        This method also drops the cached results for stopped replicas, and for logs that are no longer tiered.
         """
         self._inspections = {
             replica: found

@@ -1,11 +1,11 @@
-"""Collects the data that is copied to remote storage with a closed segment. The functions block on the disk, and may
-run on any thread.
+"""Collects the data that is uploaded to remote storage together with a closed segment. The functions block on the disk,
+and may run on any thread.
 
 The indexes are taken from the `Segment` object, because the index files are incomplete until the next flush.
 
-The copy also needs the producer snapshot at the segment's end. That file may be missing or torn, for example after a
+The upload also needs the producer snapshot at the segment's end. That file may be missing or torn, for example after a
 crash. This module then rebuilds the snapshot from an earlier snapshot and the batches after it. Apache Kafka instead
-stops copying the partition for good.
+stops uploading the partition for good.
 """
 
 from __future__ import annotations
@@ -46,8 +46,8 @@ class KnownProducers(NamedTuple):
 
     Every segment is uploaded with the producer snapshot for the segment's end offset. If a snapshot file is missing,
     the snapshot is rebuilt by replaying the batches since an earlier snapshot. With the in-memory copy, only one
-    segment has to be replayed. Without it, each replay would start at the last snapshot file that exists, and many
-    missing files in a row would take quadratic time.
+    segment has to be replayed. Without it, each replay would start at the last snapshot file that exists, and
+    rebuilding many snapshots in a row would take quadratic time.
     """
 
     offset: int

@@ -204,8 +204,10 @@ class SegmentReader:
         return position if not position or (await self._batch_at(position)).base_offset <= offset else 0
 
     def _cached_end(self, start: int, limit: int) -> int:
-        """Returns the file position up to which the segment is cached without interruption from `start`, but at most
-        `limit`. It also keeps references to those cache blocks, so that they stay usable if they are evicted.
+        """Finds the unbroken run of cache blocks that begins at the file position `start`, and returns the position at
+        which the run ends. The result is at most `limit`.
+
+        The reader keeps references to those blocks, so that they stay usable if the cache evicts them.
         """
         block_bytes = self._blocks.block_bytes
         for number in range(start // block_bytes, -(-limit // block_bytes)):

@@ -3,13 +3,13 @@
 It also checks the object store's health at startup and after a failure. The check is repeated until it succeeds. So a
 wrong bucket or an outage is logged once, with its cause, and `doctor` can show it.
 
-A single request to the store is repeated if it fails, or if its connection is idle for 30 seconds
-(`rsm.config.storage.s3.api.call.attempt.timeout`). Only idle time counts, so an upload can finish on a slow link. And
-only that request is repeated, so one failed part does not restart the upload of a whole segment.
+A request to the store is retried if it fails, or if its connection is idle for 30 seconds
+(`rsm.config.storage.s3.api.call.attempt.timeout`). Only idle time counts, so an upload can finish on a slow link. If
+one part of a multipart upload fails, only that part is retried, not the whole segment.
 
 Limits:
 
-- Outside of Linux, an upload that hangs is repeated only after 22 minutes.
+- Outside of Linux, an upload that hangs is retried only after 22 minutes.
 - The memory of the I/O process grows with `remote.log.reader.threads` and `rsm.config.chunk.size`. Compression and
   encryption also increase it.
 - MinIO, and a folder that is used as the store, refuse topic names of over 232 characters.
@@ -78,8 +78,8 @@ class RemoteStorageManager:
     def __init__(
         self, config: Callable[[], NodeConfig], environment: Environment, client: StoreClient, log_dirs: Sequence[str]
     ) -> None:
-        """Sets up access to the store. `config` returns the current settings. Raises StartupError if they describe no
-        store.
+        """Sets up access to the object store. `config` returns the current settings. Raises StartupError if the store's
+        settings are missing or invalid.
         """
         self._config = config
         self.settings = settings = store_settings(config())
@@ -87,7 +87,7 @@ class RemoteStorageManager:
         """Why the latest health check of the object store failed, or None if it did not fail."""
         self.is_usable = True
         """Whether the last health check could write to the object store and read from it. If False, no segment is
-        copied, because that would only add a failed attempt to the remote log metadata.
+        copied, because the copy would fail and leave a useless entry in the remote log metadata.
         """
         self.on_usable: Callable[[], None] = lambda: None
         self.on_missing_object: Callable[[], None] = lambda: None
@@ -134,8 +134,8 @@ class RemoteStorageManager:
                 self._sent_upload_limit = limit
 
     async def copy_segment(self, segment: RemoteSegment, source: File | bytes, indexes: SegmentIndexes) -> bytes | None:
-        """Uploads a segment, and returns its custom metadata. If the upload fails, the caller must delete the partly
-        uploaded remote segment.
+        """Uploads a segment, and returns the custom metadata to store in the segment's remote log metadata. If the
+        upload fails, the caller must delete the partly uploaded remote segment.
         """
         name, settings = segment_name(segment), self.settings
         content, files = (source, ()) if isinstance(source, bytes) else (None, (source,))
@@ -156,7 +156,7 @@ class RemoteStorageManager:
         await self._run(DeleteObjects(segment_keys(segment)[::-1]), Lane.CONTROL)
 
     async def verify_segment(self, segment: RemoteSegment) -> None:
-        """Checks a remote segment's objects in the store itself, bypassing the caches. Raises StoreError if that
+        """Checks a remote segment's objects in the store itself, bypassing the caches. Raises StoreError if the check
         fails.
         """
         await self._run(VerifySegment(segment, self.settings.key_pairs), Lane.CONTROL)
@@ -174,8 +174,8 @@ class RemoteStorageManager:
         return await self._run_read(FetchIndexes(segment, self.settings.key_pairs))
 
     async def read(self, segment: RemoteSegment, offset: int, max_bytes: int, end_offset: int) -> RemoteSlice | None:
-        """Reads whole batches of a remote segment from `offset` on, as `SegmentReader.read` does. If the index leads to
-        a damaged batch, the segment is scanned from its start instead.
+        """Reads whole batches of a remote segment from `offset` on, as `SegmentReader.read` does. If the segment's
+        offset index points to a damaged batch, the segment is scanned from its start instead.
         """
         reader = await self._reader(segment)
         try:

@@ -1,4 +1,5 @@
-"""Prevents copies and deletions in a store that is not this cluster's, such as an empty mount point.
+"""Keeps tiered storage from uploading or deleting segments in an object store that is not this cluster's, such as an
+empty mount point.
 
 The store contains an object with a random id, and each broker remembers that id. If the store's id is missing or is not
 the remembered one, the broker accepts the store only in these cases:
@@ -77,7 +78,7 @@ class StoreIdentity:
 
         The value is False in two cases:
 
-        - The store has turned out to be a different one.
+        - The store has turned out not to be this cluster's.
         - The store cannot be checked yet, because the broker remembers no store id and is still loading the remote log
           metadata. Uploads then wait, instead of being tried and counted as failed.
         """

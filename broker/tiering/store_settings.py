@@ -3,8 +3,8 @@
 Incomplete credentials, such as a key id without a secret key, are an error. An AWS credentials file is read again every
 10 seconds.
 
-If the credentials do not allow listing the S3 bucket, S3 reports a missing object as "access denied" instead of "not
-found".
+Credentials for S3 should allow listing the bucket. Otherwise S3 reports a missing object as "access denied" instead of
+"not found".
 """
 
 from __future__ import annotations
@@ -123,9 +123,7 @@ def _max_cache_files(cache_bytes: int) -> int:
 
 
 def tiered_location(config: NodeConfig) -> StoreLocation:
-    """Returns the location of the object store that the node's configuration sets for tiered storage. Raises
-    StartupError if that configuration is invalid.
-    """
+    """Returns the location of the object store for tiered storage. Raises StartupError if its settings are invalid."""
     plugin, url = PluginSettings(config), config.barnabas_tiered_url
     try:
         location = parse_url(url) if url else _plugin_location(plugin)

@@ -21,15 +21,15 @@ from storage.remote.errors import DamagedCopyError, StoreError
 from storage.remote.segment_metadata import RemoteSegment
 
 SEGMENTS_AT_ONCE: Final = 8
-"""How many remote segments `topic verify` checks per request. With this number, a request finishes within the client's
-timeout, even if each call to the object store takes a second.
+"""How many remote segments `topic verify` checks per request. The number is small enough for a request to finish within
+the client's timeout, even if each call to the object store takes a second.
 """
 
 
 async def verify_part(
     metadata: MetadataTopic, storage: RemoteStorageManager, lost: LostCopies, replica: Replica, offset: int
 ) -> VerifiedPart:
-    """Verifies the next few remote segments of a log from `offset` on, and returns the unreadable offset ranges. Raises
+    """Verifies a few of a log's remote segments, starting at `offset`, and returns the unreadable offset ranges. Raises
     ApiError if this broker is not the leader, or if the object store as a whole fails.
     """
     replica.check_leader()

@@ -16,7 +16,9 @@ K = TypeVar("K", bound=Hashable)
 
 class WorkQueue(Generic[K]):
     def __init__(self, name: str, step: Callable[[K], Awaitable[bool]], concurrency: Callable[[], int]) -> None:
-        """Creates an empty queue. `step` does some work for a key, and returns whether that key needs another step."""
+        """Creates an empty queue. `step` does some work for a queued item, and returns whether that item needs another
+        step.
+        """
         self._name = name
         self._step = step
         self._concurrency = concurrency

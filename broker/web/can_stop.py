@@ -17,7 +17,7 @@ stop. So `ops/helm/barnabas/files/pre_stop.py` takes three steps:
 
 If two nodes do this at the same time, at least one of them sees the other's intent. An intent has no other effect.
 
-The node that runs the check needs the Describe permission on the cluster. The check also asks brokers about their
+The node that serves `/can-stop` needs the Describe permission on the cluster. That node also asks brokers about their
 disks. A dedicated controller has no credentials for brokers, so it can ask only brokers with a PLAINTEXT listener.
 """
 

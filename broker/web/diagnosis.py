@@ -2,7 +2,7 @@
 
     node, now_ms           the node's id and its clock
     descriptors            the open file descriptors, and their limit
-    replicas               out-of-sync replicas of partitions led here: since when, and their progress
+    replicas               out-of-sync replicas of partitions led here: when they fell behind, and their progress
     uncleanable            logs whose last compaction failed, and why
     rebalances             the time and reason of the last rebalance of each group coordinated here
     not_ready              streams groups coordinated here that are not ready, and why
@@ -134,7 +134,7 @@ async def _groups(node: Node, slices: Slices) -> tuple[dict[str, dict[str, Any]]
 
 
 def without_ids(text: str) -> str:
-    """Shortens each UUID in the text to its first eight digits, so that member ids are not disclosed."""
+    """Shortens each UUID in the text to its first eight characters, so that member ids are not disclosed."""
     return _RANDOM_PART.sub(lambda match: f"{match[1]}...", text)
 
 

@@ -1,8 +1,8 @@
 """Starts the node's console, schema registry and REST proxy on demand (socket activation).
 
 The node holds the listening sockets, but accepts no connections on them. The first connection starts the gateway
-process (`gateway/for_node.py`), which accepts the connections. That process exits when idle, and the node watches the
-sockets again.
+process (`gateway/for_node.py`), which accepts the connections. That process exits when idle, and the node then waits
+for the next connection.
 
 If the process fails, the node refuses connections for a second. That pause doubles with each failure, up to 30 seconds.
 """
@@ -55,23 +55,24 @@ BIND_TRIES: Final = 20
 BIND_PAUSE_S: Final = 0.1
 """The pause between attempts to bind a port of the console, schema registry or REST proxy.
 
-The first attempt may fail if the node was killed and restarted at once. The old node's gateway process then keeps the
-ports open for a moment.
+The first attempt may fail if the node was killed and then immediately restarted. The previous gateway process then
+keeps the ports open for a moment.
 """
 RESTART_PAUSE_S: Final = 1.0
 RESTART_PAUSE_MAX_S: Final = 30.0
-"""The longest pause before a failed gateway process is restarted. The pause doubles with each failure. A failure may be
-temporary, for example if a key store is missing while it is being renewed.
+"""The maximum pause before a failed gateway process is restarted. The pause doubles with each failure.
+
+Restarting can help, because a failure may be temporary. For example, a key store may be missing during its renewal.
 """
 LEAVE_S: Final = 3.0
-"""How long the node waits for its gateway process to exit at shutdown.
+"""How long a stopping node waits for its gateway process to exit.
 
 During this time, the schema registry and the REST proxy's consumers leave their Kafka groups.
 """
 
 RegistryDenialListener = Callable[[str, Operation, str], None]
-"""A callback for a request that the schema registry has denied. Its arguments are the user, the operation and the
-topic.
+"""A function that is called when the schema registry has denied a request. Its arguments are the user, the operation
+and the topic.
 """
 _LogRecord = tuple[str, int, str, tuple[str, Operation, str] | None]
 
@@ -102,8 +103,8 @@ class GatewayLauncher:
         self.urls: dict[str, str] = {}
         """The URL of each service, by service name."""
         self.links: dict[str, str] = {}
-        """The URLs to show to people, by the service's title. The console's URL includes its access key, if it
-        has one.
+        """Maps each service's title to the URL that is shown to users. The console's URL includes the access key, if
+        any.
         """
         self.problems: list[str] = []
         """One message for each gateway service that is configured but cannot be offered, including the reason."""
@@ -206,7 +207,9 @@ class GatewayLauncher:
         return None
 
     async def forget(self) -> None:
-        """Kills the gateway process, which discards its in-memory state. The next connection starts a new process."""
+        """Discards the gateway's in-memory state by killing the gateway process. The next connection starts a new
+        process.
+        """
         await self._settle()
         if self._child is not None:
             self._child.process.kill()
@@ -351,7 +354,7 @@ def _listen_at(host: str, port: int) -> socket.socket:
 
 
 def _listen_on_ipv6_loopback(bound: socket.socket) -> list[socket.socket]:
-    """Opens a listening socket on ::1 to match `bound`, because some clients resolve `localhost` only to ::1.
+    """Opens a listening socket on ::1, with the same port as `bound`. Some clients resolve `localhost` only to ::1.
 
     Returns a list with the new socket. The list is empty unless `bound` is on 127.0.0.1 and IPv6 is available.
     """

@@ -1,6 +1,7 @@
 """A small HTTP server for metrics and health checks, with GET and HEAD only.
 
-h11 parses the requests, and is imported off the event loop on the first connection. An untrusted client is limited:
+h11 parses the requests, and is imported off the event loop on the first connection. These limits protect against
+untrusted clients:
 
     connections        at most CONNECTIONS_MAX. At the limit, a new connection replaces the one that has been idle
                        longest. If no connection is idle, the new connection is closed.
@@ -56,7 +57,8 @@ _REASONS: Final = {
 _DAYS: Final = ("Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun")
 _MONTHS: Final = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
 _GZIP_LEVEL: Final = 1
-"""The gzip compression level. Level 1 shrinks a metrics page to a twentieth; higher levels cost more than they save."""
+"""The gzip compression level. Level 1 shrinks a metrics page to 5 % of its size. Higher levels are not worth their CPU
+time."""
 _GZIP_FORMAT: Final = 16 + zlib.MAX_WBITS
 
 
@@ -108,13 +110,14 @@ class HttpServer:
         self._importing: asyncio.Future[Any] | None = None
         self._connections: dict[_HttpConnection, None] = {}
         self.host_names: set[str] | None = None
-        """The allowed names in a Host header, besides IP addresses and localhost. None allows all."""
+        """The names that a Host header may have, besides IP addresses and localhost. If None, any name is allowed."""
         self.refused = 0
         self.unsent_bytes = 0
         """The unsent bytes of all responses in progress."""
 
     async def listen(self, *sockets: socket.socket) -> None:
-        """Accepts connections on bound sockets. Raises OSError if another program has started listening on the port."""
+        """Accepts connections on sockets that are already bound. Raises OSError if another program has meanwhile
+        started listening on the same port."""
         start_listening(sockets, CONNECTIONS_MAX)
         loop = asyncio.get_running_loop()
         for bound in sockets:

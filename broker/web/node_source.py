@@ -1,4 +1,4 @@
-"""The state of the cluster for `/can-stop`, from a node's own metadata and its connections to the other nodes."""
+"""Reads the cluster's state for `/can-stop`. The node uses its own metadata, and also asks the other nodes."""
 
 from __future__ import annotations
 
@@ -85,8 +85,8 @@ class NodeSource:
     async def directories(self, brokers: Set[int]) -> Mapping[int, Sequence[Directory]]:
         """Asks the brokers for the state of their log directories, and returns it by broker id.
 
-        The caller is checking whether some nodes can be stopped safely. These brokers are not asked, and get an empty
-        entry in the result:
+        The caller is checking whether some nodes can be stopped safely. The following brokers are not asked, and get an
+        empty entry in the result:
 
         - The brokers that are about to stop, because their disks do not matter.
         - All brokers, if this node is a dedicated controller and only controllers are about to stop. This lets a
@@ -121,7 +121,8 @@ class NodeSource:
         return endpoint
 
     async def _ask(self, node: int, endpoint: Endpoint) -> list[Directory] | None:
-        """Fetches a broker's health report and returns its log directories, or None if it does not respond.
+        """Asks a broker for its health report and its log directories. Stores the report, and returns the directories.
+        Returns None if the broker does not respond.
 
         The list of replicas in each directory can be long. So that list is requested only if a directory is full or has
         failed.

@@ -26,7 +26,7 @@ T = TypeVar("T")
 
 MIN_ISR: Final = "min.insync.replicas"
 QUORUM_TIMEOUT_S: Final = 10.0
-"""The timeout for describing the controller quorum, which is long enough for an election."""
+"""The timeout for describing the controller quorum. It is long enough for an election to finish."""
 OBSERVATION_MAX_S: Final = 30.0
 BROKER_TIMEOUT_S: Final = 5.0
 
@@ -42,7 +42,7 @@ def needed_in_sync(client: Client, topics: Collection[str]) -> dict[str, int]:
 
 
 def observe_liveness(client: Client, expected: Collection[int] = ()) -> Liveness | None:
-    """Returns the nodes that are running now, or None for a cluster with ZooKeeper.
+    """Returns the nodes that are running now. Returns None if the cluster uses ZooKeeper.
 
     Takes one to five seconds. Raises QuorumUnreachableError.
     """
@@ -52,7 +52,7 @@ def observe_liveness(client: Client, expected: Collection[int] = ()) -> Liveness
 def observe_for_stop(client: Client, nodes: Set[int]) -> ClusterState:
     """Collects the cluster's state, for a check of whether `nodes` can stop.
 
-    Raises QuorumUnreachableError, or another ClientError, for example if an ACL is missing.
+    Raises QuorumUnreachableError. Other failures, such as a missing ACL, raise another ClientError.
     """
     return _run(stop_check.collect(_AdminSource(client), nodes, is_in_same_service))
 

@@ -9,7 +9,7 @@ from client.node_health import find_unreachable
 from protocol.extensions.node_health import HealthReport, ListenerRole, without_listeners_lost_by_all
 
 SUSPECT_AFTER_MS: Final = 4000
-"""How long a disk or listener must have been failing before `can-stop` counts its node as faulty.
+"""How long a node's disk or listener must have been failing before `can-stop` counts the node as faulty.
 
 This is shorter than the time after which the controller acts on the same fault. `can-stop` can afford a false alarm,
 which only delays stopping a node.

@@ -5,7 +5,8 @@
 The rules:
 
 - Every partition counts, including internal ones and those that are unavailable already.
-- A partition that is being reassigned must stay writable with both its old and its new replicas.
+- A partition that is being reassigned is checked twice: it must stay writable with its old replicas, and also with its
+  new ones.
 - A replica is unavailable if its disk is full or its broker does not respond.
 - A voter is unavailable if it lags. It is also unavailable if its certificate has expired, because it could not connect
   for the next election. Apache Kafka's controllers do not report expired certificates.
@@ -38,7 +39,7 @@ OFFLINE: Final = "offline"
 UNDER_MIN_ISR: Final = "under-min-isr"
 SINGLE_REPLICA: Final = "single-replica"
 UNKNOWN: Final = "unknown"
-"""The `Obstacle.kind` that means: too little is known to tell whether a node can stop."""
+"""The `Obstacle.kind` that is used when too little is known to tell whether a node can stop."""
 
 ALLOW_SINGLE_REPLICA: Final = "allow-single-replica"
 ALLOW_MIN_ISR_EQUALS_REPLICAS: Final = "allow-min-isr-equals-replicas"
@@ -97,7 +98,8 @@ class Liveness(NamedTuple):
     certificate_expired: frozenset[int] = frozenset()
     """The running voters whose certificate has expired. They vote only for as long as their connections stay open."""
     faulty: Mapping[int, str] = {}
-    """The running voters whose disk hangs or whose port is closed, with the reason."""
+    """The running voters whose disk hangs or whose port is closed. Each voter's id maps to a description of the
+    fault."""
 
     @property
     def reliable_voters(self) -> frozenset[int]:
@@ -119,15 +121,16 @@ class Obstacle(NamedTuple):
     topic: str | None = None
     partition: int | None = None
     option: str | None = None
-    """The command-line option with which the operator can stop the node despite this obstacle, if there is one."""
+    """The command-line option with which the operator can stop the node despite this obstacle. None if there is no such
+    option."""
 
 
 class LivenessMonitor:
     """Determines which nodes are running, from a series of DescribeQuorum responses.
 
-    A node that has just died stays in the ISR and among the voters for seconds, so those lists prove nothing. Instead,
-    the monitor notes the time of the first DescribeQuorum response. A node counts as running only if it fetches
-    metadata after that time. All times are from the quorum leader's clock.
+    A node that has just died stays in the ISR and among the voters for several seconds, so those lists prove nothing.
+    Instead, the monitor notes the time of the first DescribeQuorum response. A node counts as running only if it
+    fetches metadata after that time. All times are from the quorum leader's clock.
     """
 
     def __init__(self) -> None:

@@ -1,12 +1,13 @@
 """Collects the state of a cluster for the rules in `client/availability/rules.py`.
 
-Every command and HTTP route that says whether a node can stop goes through `collect`. Each passes a `ClusterSource`,
-which only fetches the data. The commands fetch it with Kafka's admin API (`client/availability/admin_source.py`). The
-`/can-stop` route uses its node's own metadata and connections (`broker/web/can_stop.py`).
+Every command and HTTP route that says whether a node can stop goes through `collect`. Each caller passes a
+`ClusterSource`, which only fetches the data. The commands fetch it with Kafka's admin API
+(`client/availability/admin_source.py`). The `/can-stop` route uses its node's own metadata and connections
+(`broker/web/can_stop.py`).
 
-A node or a replica counts as available only if current data shows that it works. The metadata is not enough, because it
-still lists a node that has just died as in sync. So the check also watches which nodes are really running. That takes
-one second, or up to five if a node is down. Apache Kafka has no counterpart.
+A node or a replica counts as available only if current data shows that it works. The metadata is not enough, because a
+node stays in the ISRs for a while after it has died. So the check also watches which nodes are really running. That
+takes one second, or up to five if a node is down. Apache Kafka has no counterpart.
 """
 
 from __future__ import annotations
@@ -105,7 +106,7 @@ class ClusterState(NamedTuple):
         return found
 
     def hidden_topics(self) -> set[str]:
-        """Returns the topics that the user may not describe.
+        """Returns the topics that the user has no permission to describe.
 
         They are recognized because they have replicas on disk, but are missing from the metadata.
         """
@@ -187,7 +188,7 @@ def _may_share_host(node: int, other: int, brokers: Mapping[int, RegisteredBroke
 
 
 def _may_be_companion(node: int, silent: int, own: Sequence[Directory], is_companion: IsCompanion) -> bool:
-    """Whether the unresponsive broker `silent` may run in the same system service as `node`, and so stop with it.
+    """Whether the unresponsive broker `silent` might share a system service with `node`, and so stop with it.
 
     `silent` may just be restarting, and the quorum may still need its vote. So it matters whether stopping `node` also
     stops `silent`.

@@ -1,8 +1,8 @@
 """A consumer with the usual operations: subscribe or assign, poll, and commit. Not thread-safe.
 
 The consumer's owner must call `maintain` regularly between its other calls. That method sends heartbeats, rejoins the
-group, and auto-commits offsets. If a partition stays assigned to this consumer through a rebalance, it keeps its
-position. Counterpart: ClassicKafkaConsumer.
+group, and auto-commits offsets. A rebalance does not change the position of a partition that stays assigned to this
+consumer. Counterpart: ClassicKafkaConsumer.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ TOPICS_S: Final = 5.0
 IDLE_S: Final = 30.0
 """How long a consumer must be unused to count as idle.
 
-An idle consumer checks for new topics and partitions only at this interval.
+This is also the interval at which an idle consumer checks for new topics and partitions.
 """
 PENDING_S: Final = 0.2
 """How long to wait before asking again for a group's offsets, if an open transaction is committing offsets."""
@@ -51,7 +51,9 @@ SILENCE_S: Final = 10.0
 """If no partition leader has responded for this long, a poll that has no records raises the last error."""
 REBALANCE_MS: Final = 60_000
 JOIN_S: Final = 305.0
-"""The timeout for joining a group. A join waits for the slowest member, and a Java consumer may take five minutes."""
+"""The timeout for joining a group. A join waits for the slowest member, and a Java consumer may take five minutes to
+rejoin.
+"""
 JOINS_MAX: Final = 20
 _PLACES: Final = {"earliest": EARLIEST, "latest": LATEST, "none": None}
 _FENCED: Final = (ErrorCode.REBALANCE_IN_PROGRESS, ErrorCode.ILLEGAL_GENERATION, ErrorCode.UNKNOWN_MEMBER_ID)
@@ -104,12 +106,15 @@ class Consumer:
         self._used_s = clock()
         self._topics_checked_s = -math.inf
         self._silence: tuple[float, str] | None = None
-        """While no partition leader responds: the time when that began, and the last error text. Otherwise None."""
+        """None as long as a partition leader responds. Otherwise (the time of the first failure, the latest error
+        text).
+        """
         self.last_error: ClientError | None = None
         """The reason why the last `maintain` failed."""
 
     def adopt(self, of_client: Settings) -> None:
-        """Makes the consumer use the credentials from the given settings, and marks it as in use. Thread-safe.
+        """Makes the consumer use the credentials from the given settings, and marks the consumer as in use.
+        Thread-safe.
 
         The REST proxy passes the credentials of the user's latest HTTP request.
         """
@@ -238,7 +243,7 @@ class Consumer:
     def committed(self) -> dict[TopicPartition, Position]:
         """Returns the group's committed offsets.
 
-        If an open transaction is committing offsets, it first waits for that to end.
+        If an open transaction is committing offsets, this first waits for the transaction to end.
         """
         return committed(self._client, self._settings.group, requires_stable=True)
 
@@ -324,7 +329,8 @@ class Consumer:
     def _join_with_retries(self, subscription: Subscription) -> list[TopicPartition]:
         """Joins the group with retries, and returns the assigned partitions.
 
-        `Client.retry` cannot do this, because one attempt may take longer than its whole timeout.
+        `Client.retry` cannot do this, because one attempt may take longer than `Client.retry` allows for all attempts
+        together.
         """
         failures = 0
         while True:

@@ -1,4 +1,4 @@
-"""A consumer's position in each partition, and the records fetched beyond it.
+"""Holds a consumer's position in each partition, and the records that are fetched but not yet delivered.
 
 A poll does not move the positions. The caller moves them with `advance`, once it has delivered the records. So a commit
 never covers a record that was only fetched, and a caller that abandons a poll loses nothing. Counterparts:
@@ -60,7 +60,7 @@ class _PartitionState:
         """The leader epoch of the last delivered record."""
         self.fetched: list[Fetched] = []
         self.is_paused = True
-        """Whether fetching is paused for this partition. A poll resumes fetching once `self.fetched` is empty."""
+        """Whether fetching is paused for this partition. A poll resumes fetching once no records are buffered."""
 
 
 class PollResult(Generic[T]):
@@ -78,7 +78,7 @@ class PollResult(Generic[T]):
         self.failure: ClientError | None = None
         """An error that keeps one partition from delivering records. The other partitions continue."""
         self.ends: dict[TopicPartition, tuple[_PartitionState, int, int]] = {}
-        """The position of each partition after these records, as (partition's state, next offset, leader epoch)."""
+        """Each partition's position once this result is delivered, as (partition state, offset, leader epoch)."""
         self._convert = convert
         self._max_bytes = max_bytes
         self._fetched_bytes = 0
@@ -117,7 +117,7 @@ class FetchBuffer:
         self._budget = budget
         self._held_bytes = 0
         self.changes = 0
-        """A counter that increases each time the consumer seeks or drops a partition.
+        """A counter that increases each time `seek` or `drop` changes a partition.
 
         Callers compare it with an earlier value to detect these events.
         """
@@ -230,7 +230,7 @@ class FetchBuffer:
             result.failure = RefusedError(code, text, "read", topic=partition.topic)
 
     def _handle_truncation(self, result: PollResult[T], state: _PartitionState, fetched: Fetched) -> None:
-        """Drops a partition's buffered records after the reader has found that its log was truncated.
+        """Drops a partition's buffered records after a fetch has shown that the partition's log was truncated.
 
         The truncation may have cut the log below the consumer's position. With an offset reset policy, the position
         then moves back to the point of truncation. Without one, the poll fails.

@@ -32,9 +32,9 @@ class Subscription:
         self.topics = sorted(set(names))
         """The subscribed topics. For a pattern, these are the topics that matched at the last check."""
         self._of_others: set[str] = set()
-        """If this member is the group's leader, the topics that any member subscribes to.
+        """The topics that any member of the group subscribes to. Empty unless this member is the group's leader.
 
-        The leader watches them for changes.
+        The leader watches these topics for changes.
         """
         self._counts: dict[str, int] = {}
         self._first_counts: dict[str, int] | None = None

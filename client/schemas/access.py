@@ -58,7 +58,8 @@ class Access(NamedTuple):
     http: HttpOptions = HttpOptions()
 
     def logged_in(self, authorization: str | None) -> Access:
-        """Returns a copy with this value for the `Authorization` header, or without the header if it is None."""
+        """Returns a copy that sends `authorization` as the `Authorization` header. With None, the copy sends no such
+        header."""
         return self._replace(authorization=None if authorization is None else lambda: authorization)
 
 

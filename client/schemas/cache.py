@@ -12,7 +12,9 @@ V = TypeVar("V")
 
 
 class Cache(Generic[K, V]):
-    """An LRU cache that drops the least recently used entries once their weights add up to more than `capacity`."""
+    """An LRU cache in which each entry has a weight. While the total weight exceeds `capacity`, the least recently used
+    entries are dropped.
+    """
 
     def __init__(self, capacity: int) -> None:
         self._room = capacity

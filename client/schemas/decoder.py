@@ -18,7 +18,8 @@ SCHEMAS_MAX: Final = 1000
 
 
 class DecodedJson(bytes):
-    """A key or value that was decoded to JSON by its schema. In a record, it replaces the stored bytes."""
+    """A key or value that was decoded to JSON by its schema. It takes the place of the original bytes in a record
+    object."""
 
     decoded: Decoded
     source: Source
@@ -55,7 +56,7 @@ def without_branch_names(data: bytes | None) -> bytes | None:
 class LenientDecoder:
     """Decodes keys and values by their schemas, and returns errors instead of raising them.
 
-    It contacts the schema registry only once a key or value has a schema id.
+    The decoder does not contact the schema registry until it sees a key or value with a schema id.
     """
 
     def __init__(self, open_serde: Callable[[], Serde]) -> None:
@@ -70,7 +71,7 @@ class LenientDecoder:
     def decode(self, data: bytes | None, source: Source, headers: Headers) -> Decoded | SerializationError | None:
         """Returns the decoded key or value, or the error that prevented decoding.
 
-        Returns None if the record has no schema id for this data.
+        Returns None if neither `data` nor `headers` has a schema id for this key or value.
         """
         if data is None or not (headers or data[:1] == MAGIC) or not names_schema(data, headers, source.part):
             return None

@@ -2,8 +2,8 @@
 
 Several threads may share a `Registry`. Counterpart: CachedSchemaRegistryClient.
 
-A failed request raises RegistryUnavailableError or RegistryRefusedError. Only lookups by id are cached, because the
-schema of an id never changes, whereas everything else can.
+A failed request raises RegistryUnavailableError or RegistryRefusedError. Only lookups by id are cached, because an id
+always refers to the same schema, whereas everything else can change.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ A parsed schema takes many times more memory than its text.
 """
 LEAST_WEIGHT: Final = 1000
 REFERENCES_MAX: Final = 1000
-"""The most schemas that one schema may refer to, directly or indirectly."""
+"""The maximum number of schemas that one schema may refer to, directly or indirectly."""
 DEPTH_MAX: Final = 100
 
 
@@ -69,7 +69,7 @@ class Version(Definition, frozen=True, kw_only=True):
 
 
 class AnnotatedVersion(Version, frozen=True, kw_only=True):
-    """A subject's version together with its metadata and rule set.
+    """A schema version together with its metadata and rule set.
 
     The same schema text with different metadata or rules gets a different schema id.
     """
@@ -140,7 +140,7 @@ class Registry:
     def map_by_key(self, call: Callable[[K], T], keys: Collection[K]) -> dict[K, T]:
         """Calls `call` for each key, several at a time on separate connections, and returns the results by key.
 
-        Raises the error of the first key whose call fails.
+        If calls fail, raises the error of the failed call that comes first in the order of `keys`.
         """
         return dict(zip(keys, read_ahead(call, keys), strict=True))
 
@@ -148,15 +148,15 @@ class Registry:
         """Fetches a schema by id or GUID.
 
         A registry can have several schema contexts, and the same id can mean a different schema in each. Pass the
-        `subject` that uses the schema, so that the registry can pick the right context. That helps even if the
-        subject's name does not include its context.
+        `subject` that uses the schema, so that the registry can pick the right context. Passing the subject helps even
+        if the subject's name does not include its context.
         """
         if isinstance(schema_id, str):
             return self._ask(Definition, "GET", f"/schemas/guids/{_part(schema_id)}")
         return self._ask(Definition, "GET", f"/schemas/ids/{schema_id}", subject=subject or "")
 
     def schema(self, schema_id: SchemaId, subject: str | None = None) -> Schema:
-        """Returns the parsed schema of an id or a GUID, from the cache if possible.
+        """Returns the parsed schema that has the given id or GUID. The cache is used if possible.
 
         Raises UnusableSchemaError if the schema cannot be parsed.
         """
@@ -170,7 +170,7 @@ class Registry:
         return schema
 
     def cached(self, schema_id: SchemaId, subject: str | None = None) -> Schema | None:
-        """Returns the parsed schema of an id if it is cached, and otherwise None."""
+        """Returns the parsed schema with the given id if it is cached, and otherwise None."""
         return self._schemas.get(_cache_key(schema_id, subject))
 
     def _ids_of(self, guid: str) -> list[_ContextId]:
@@ -194,15 +194,16 @@ class Registry:
     def parsed(self, definition: Definition, subject: str = "", *, is_new: bool = False) -> Schema:
         """Parses a schema, fetching the schemas that it refers to. Raises UnusableSchemaError if the schema is invalid.
 
-        Older registries accepted some mistakes, so these are normally tolerated. Pass `is_new` for a schema that is not
-        registered yet, to reject them too.
+        Some mistakes in a schema are normally tolerated, because older registries accepted them. If the schema is not
+        registered yet, set `is_new` to reject those mistakes too.
         """
         return _ReferenceResolver(self).parsed(definition, context_prefix(subject), is_new=is_new)
 
     def places(self, schema_id: SchemaId, subject: str = "") -> list[tuple[str, int]]:
         """Returns the (subject, version) pairs that use a schema.
 
-        An id is looked up in the context of `subject`, and a GUID in all contexts.
+        If `schema_id` is a numeric id, it is looked up in the schema context of `subject`. A GUID is looked up in all
+        contexts.
         """
         if isinstance(schema_id, str):
             return sorted(place for each in self._ids_of(schema_id) for place in self.places(each.id, each.prefix))
@@ -229,7 +230,7 @@ class Registry:
         return list(_annotations(self.annotated_version(subject, version)))
 
     def annotated_version(self, subject: str, version: int) -> AnnotatedVersion:
-        """Fetches a subject's version with its metadata and rules, even if it is soft-deleted.
+        """Fetches one version of a subject, including its metadata and rules. The version may be soft-deleted.
 
         The registry is asked for the schema text exactly as stored. A schema's GUID is computed from its text, so a
         reformatted text would give another GUID.
@@ -237,7 +238,7 @@ class Registry:
         return self._ask(AnnotatedVersion, "GET", f"{_of(subject)}/versions/{version}", deleted=True, asStored=True)
 
     def import_version(self, version: AnnotatedVersion) -> int:
-        """Registers a subject's version with the schema id and version number given in `version`, and returns the id.
+        """Registers `version` under its subject, keeping its schema id and version number. Returns the schema id.
 
         The subject must be in IMPORT mode.
         """
@@ -256,7 +257,7 @@ class Registry:
         return self._ask(_Id, "POST", f"{_of(subject)}/versions", _body(definition), normalize=normalize).id
 
     def look_up(self, subject: str, definition: Definition, *, normalize: bool = False) -> Version | None:
-        """Returns the version of the subject that has this schema, if there is one."""
+        """Searches the subject's versions for the schema `definition`. Returns the matching version, or None."""
         try:
             return self._ask(Version, "POST", _of(subject), _body(definition), normalize=normalize)
         except RegistryRefusedError as error:
@@ -267,8 +268,8 @@ class Registry:
     def check(self, subject: str, definition: Definition, version: int | str | None = None) -> Verdict:
         """Checks whether a schema is compatible with a subject.
 
-        If `version` is given, the schema is compared with that version only. Otherwise it is compared with all versions
-        that the subject's compatibility level requires.
+        If `version` is given, the schema is compared with that version only. Otherwise it is compared with as many of
+        the subject's versions as the compatibility level requires.
         """
         path = f"/compatibility{_of(subject)}/versions{'' if version is None else f'/{_part(version)}'}"
         verdict = self._ask(_Verdict, "POST", path, _body(definition), verbose=True)
@@ -301,7 +302,7 @@ class Registry:
 
         Returns None if the registry does not support modes, or rejects the request.
 
-        With `is_own`, it returns only a mode that is set on the subject itself, and None for an inherited one.
+        With `is_own`, also returns None if the subject only inherits its mode.
         """
         try:
             return self._ask(_Mode, "GET", f"/mode/{_part(subject)}", defaultToGlobal=not is_own).mode

@@ -4,8 +4,8 @@
 
 `decode` is for callers that do not know whether a record has a schema. It limits its requests to the registry:
 
-- If the registry is down or rejects a request, the registry is not contacted for PAUSE_S.
-- If the registry does not know an id, that id is not requested again for PAUSE_S.
+- If the registry is down or rejects a request, the registry is not contacted for PAUSE_S seconds.
+- If the registry does not know an id, that id is not requested again for PAUSE_S seconds.
 - Plain numbers and hashes can look like schema ids, so every record of a topic may seem to have a new id. After many
   unknown ids, the lookups for that topic's keys (or values) are limited to one per second.
 """
@@ -38,7 +38,7 @@ PAUSE_S: Final = 30.0
 MISSES_FREE: Final = 20
 """How many unknown schema ids may be looked up without a rate limit.
 
-Each topic has two counts, one for its keys and one for its values.
+The lookups are counted separately for each topic's keys and for its values.
 
 Once a count reaches the limit, one more lookup is allowed every MISS_S seconds.
 """
@@ -66,7 +66,7 @@ class Decoded(NamedTuple):
 
     @property
     def json_with_message(self) -> bytes:
-        """The JSON, with the name of its Protobuf message type added where that is needed to encode it again.
+        """The JSON, including the name of its Protobuf message type if an encoder would need that name.
 
         A Protobuf schema can define several message types, and the encoder assumes the first. For any other type, the
         JSON gets an `@type` field with the type's name.
@@ -81,7 +81,7 @@ class Target(NamedTuple):
 
     schema_id: SchemaId
     subject: str | None = None
-    """The subject that determines in which schema context the schema id is looked up."""
+    """The schema id is looked up in this subject's schema context."""
     message: str | None = None
     """The name of the Protobuf message type to encode. None selects the schema's first message type."""
 
@@ -98,20 +98,20 @@ class Serde:
         """Creates a serializer that gets its schemas from `registry`.
 
         If the registry cannot be used, `decode` calls `warn` with the cause. With `avro_json`, Avro values use Avro's
-        own JSON encoding, in which a union value names its branch.
+        own JSON encoding, which labels each union value with its type.
         """
         self._avro_json = avro_json
         self.registry = registry
         self._warn = warn
         self._clock = clock
         self._down = (-math.inf, "")
-        """After the registry has failed: (the time until which it is not called again, the error text)."""
+        """The pause in requests after a registry failure, as (the time when the pause ends, the error text)."""
         self._unknown: Cache[tuple[SchemaId, Source | None], tuple[float, str]] = Cache(REMEMBERED_MAX)
         self._misses_paid: Cache[Source | None, float] = Cache(REMEMBERED_MAX)
         """The state of the rate limit on lookups of unknown schema ids, by source (a topic's keys, or its values).
 
         A source starts with an allowance of MISSES_FREE lookups. Each unknown id uses up one, and one is regained every
-        MISS_S seconds. The value is the time at which the allowance will be full again.
+        MISS_S seconds. The cache holds the time at which each source's allowance will be full again.
         """
 
     def decode(self, data: bytes | None, source: Source | None = None, headers: Headers = ()) -> Decoded | None:

@@ -3,8 +3,8 @@
 Redirects are not followed, so credentials go only to the configured URLs. Counterpart: RestService.
 
 After a temporary failure, a request goes to the next URL. When all URLs have failed, the request is retried with a
-backoff. No retry begins more than 30 s after the first attempt. Unlike Confluent's client, this client does not retry
-in two cases:
+backoff. No retry begins more than 30 s after the first attempt. There are two cases in which Confluent's client
+retries, but this client does not:
 
 - The connection failed, and the URL has never responded. The URL is then probably wrong.
 - The request is a DELETE that may already have taken effect.

@@ -1,8 +1,8 @@
 """Confluent's wire format: a zero byte, the schema's id in four bytes (big-endian), then the payload. Pure.
 
-Confluent 8 may name the schema in a record header instead. It may also use the schema's GUID, written as the byte 1 and
-then 16 bytes. Protobuf's message indexes come right after the id or the GUID, even if that is in a header. Counterpart:
-DualSchemaIdDeserializer.
+Confluent 8 may put the schema's id in a record header instead. It may also identify the schema by a GUID: the first
+byte is then 1, and the GUID's 16 bytes follow. Protobuf's message indexes come right after the id or the GUID, even
+inside a header. Counterpart: DualSchemaIdDeserializer.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ HEADERS: Final = {"key": "__key_schema_id", "value": "__value_schema_id"}
 _GUID: Final = re.compile(r"[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}")
 
 SchemaId: TypeAlias = int | str
-"""A schema's numeric id, which is unique within one schema context, or its GUID."""
+"""A schema's numeric id or its GUID. A numeric id is unique within one schema context."""
 Headers: TypeAlias = Sequence[tuple[str, bytes | None]]
 
 
@@ -51,8 +51,8 @@ def framed(schema_id: SchemaId, payload: bytes) -> bytes:
 def schema_id_in(data: bytes | None) -> int | None:
     """Returns the schema id at the start of a key or value, or None if the data is not in Confluent's wire format.
 
-    Id 0 gives None too, because registries count from 1. This matters for keys that are 8-byte integers: a small number
-    begins with five zero bytes, which would read as the wire format with id 0.
+    The result is also None for id 0, because registries assign ids from 1 on. This matters for keys that are 8-byte
+    integers: a small number begins with five zero bytes, which would read as the wire format with id 0.
     """
     if not data or data[0] or len(data) < HEAD_BYTES:
         return None

@@ -132,7 +132,8 @@ def plan_acls(client: Client, wanted: Sequence[Acls], users: Collection[str], pl
 
 
 def acl_batches(acls: Sequence[tuple[Pattern, Entry]]) -> Iterator[dict[Pattern, list[Entry]]]:
-    """Splits ACLs into batches of one request each, in an order that is safe to interrupt.
+    """Splits ACLs into batches that each fit in one request. The order is chosen so that the caller can safely stop
+    after any batch.
 
     Deny entries come before allow entries. ACLs on the cluster resource can lock this client out, so they come last.
     """

@@ -1,4 +1,4 @@
-"""The differences between a cluster file and a cluster, and the steps that remove them."""
+"""The differences between a cluster file and a cluster, and the steps that make the cluster match the file."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class Plan:
     withholds: bool = False
     """Whether to postpone changes that need confirmation.
 
-    If True, such a change is listed in `withheld` and gets no step.
+    If True, such a change is listed in `withheld` and nothing is added to `steps` for it.
     """
     existed: frozenset[str] = frozenset()
     """The digests (hashes) of the declared users, ACLs and schemas that have existed in the cluster at some time.
@@ -43,11 +43,12 @@ class Plan:
     If such a user, ACL or schema is missing now, somebody has deleted it. See `history.py`.
     """
     missing: set[str] = field(default_factory=set)
-    """The digests (hashes) of the cluster file's users, ACLs and schemas that the cluster lacks now."""
+    """The digests (hashes) of the users, ACLs and schemas that are declared in the file but missing from the
+    cluster."""
     changes: list[Change] = field(default_factory=list)
     withheld: list[Change] = field(default_factory=list)
     steps: list[Callable[[], object]] = field(default_factory=list)
-    """The functions that make the changes, in an order that is safe to interrupt."""
+    """The functions that make the changes. They are ordered so that it is safe to stop after any of them."""
     warnings: list[str] = field(default_factory=list)
     skipped: list[str] = field(default_factory=list)
     """Messages about declarations that do not apply to this cluster, such as ACLs without an authorizer. Skipping these
@@ -58,7 +59,7 @@ class Plan:
     ACL of a declared user.
     """
     problems: list[str] = field(default_factory=list)
-    """Messages about declarations that cannot be applied. No step may run if there are any."""
+    """Messages about declarations that cannot be applied. If this list is not empty, no step may run."""
     lacks_brokers: bool = False
     """Whether one of the plan's `problems` is that the cluster has too few brokers for a topic's replicas."""
 
@@ -72,7 +73,7 @@ class Plan:
         """Plans to create a user, ACL or schema that is missing from the cluster. Returns False if the change is
         withheld.
 
-        `digest` is the hash of the declaration in the cluster file. A digest in `self.existed` means that somebody has
+        `digest` is the hash of the declaration in the cluster file. If the digest is in `self.existed`, somebody has
         deleted the user, ACL or schema from the cluster. The change would undo that deletion, so it needs confirmation.
         """
         self.missing.add(digest)
@@ -80,7 +81,8 @@ class Plan:
 
     @contextmanager
     def checking(self, place: str, subject: str) -> Iterator[None]:
-        """Catches a ClientError from the block and adds it to `problems`, so that one run can report every problem.
+        """Catches a ClientError from the `with` block and adds it to `problems`, so that one run can report every
+        problem.
 
         Temporary errors and failed logins are not caught.
         """

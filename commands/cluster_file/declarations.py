@@ -1,4 +1,4 @@
-"""What a cluster file declares, and the checks that need no cluster."""
+"""Reads what a cluster file declares, and runs the checks that are possible without contacting a cluster."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ from schemas.levels import Level
 
 SECTIONS: Final = ("cluster", "topics", "groups", "users", "acls", "quotas")
 SCHEMA_KEYS: Final = {"key-schema": "-key", "value-schema": "-value"}
-"""Maps each schema key in a topic's declaration to the suffix of the schema's subject name.
+"""The fields that name a schema in a topic's declaration. Each field maps to the suffix of the schema's subject name.
 
 For example, the `value-schema` of the topic `orders` is registered under the subject `orders-value`.
 """
@@ -96,8 +96,8 @@ class User(NamedTuple):
     """The user's SCRAM mechanisms. Empty if the file does not name any."""
 
     def read_password(self) -> str:
-        """Reads the user's password from its file or environment variable. Raises ClientError if it is empty or
-        invalid.
+        """Reads the user's password from the declared file or environment variable. Raises ClientError if the password
+        is empty or invalid.
         """
         if self.file is not None:
             password, source = read_password(str(self.file)), f"the first line of {self.file} is empty"

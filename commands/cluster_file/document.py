@@ -25,7 +25,7 @@ from config.text_file import decode_text
 BYTES_MAX: Final = 32 << 20
 DEPTH_MAX: Final = 64
 VALUES_MAX: Final = 2_000_000
-"""The most values that a file may contain. A YAML alias counts as all the values that it expands to."""
+"""The maximum number of values in a file. A YAML alias counts as all the values that it expands to."""
 STANDARD_INPUT: Final = "-"
 _NULLS: Final = ("", "~", "null", "Null", "NULL")
 _VARIABLE: Final = re.compile(r"\$\{[A-Za-z_]\w*[^}]*\}")
@@ -84,7 +84,7 @@ class Value(NamedTuple):
 
 
 def read_document(file: str) -> Value:
-    """Reads and parses a YAML file, or standard input for `-`. Raises FileError if it is unreadable or invalid."""
+    """Reads and parses a YAML file (`-` means standard input). Raises FileError if it is unreadable or invalid."""
     try:
         with sys.stdin.buffer if file == STANDARD_INPUT else Path(file).open("rb") as source:
             data = source.read(BYTES_MAX + 1)

@@ -1,8 +1,8 @@
 """Writes the cluster file of an existing cluster.
 
-The cluster may hold a setting, ACL or quota that a cluster file cannot express. To find these, the export parses them
-as `barnabas apply` would. An entry that fails to parse, or that parses into something different, is left out with a
-warning.
+The cluster may hold a setting, ACL or quota that a cluster file cannot express. To detect this, the export parses each
+entry as `barnabas apply` would. An entry that fails to parse, or that parses into something different, is left out with
+a warning.
 """
 
 from __future__ import annotations
@@ -161,7 +161,8 @@ class Exporter:
             self._warn(warning)
 
     def _read_schemas(self, keys: Collection[tuple[str, int | str]]) -> None:
-        """Fetches the (subject, version) pairs in `keys` concurrently, and then the schemas that they refer to."""
+        """Fetches the schema for each (subject, version) in `keys`, concurrently. Then fetches the schemas that those
+        schemas refer to."""
         for _ in range(DEPTH_MAX + 1):
             if self._registry is None or not keys:
                 return

@@ -1,8 +1,8 @@
 """The child process that applies a node's cluster file. `broker/process/cluster_file.py` starts it.
 
-With each request to apply the file, the node passes this process an open connection that has the node's own
-permissions. So the file can be applied before any user or ACL exists, and even if the node's advertised addresses are
-unreachable.
+Whenever the node asks this process to apply the file, it also hands over an open connection to the node. That
+connection has the node's own permissions. So the file can be applied before any user or ACL exists, and even if the
+node's advertised addresses are unreachable.
 """
 
 from __future__ import annotations
@@ -75,9 +75,9 @@ def _possible_keys(file: str) -> list[str]:
 
     The node does not auto-create these topics while the file is invalid, because their declared settings are unknown.
 
-    A topic is declared as a YAML key, so this function returns every word that looks like a key. A word looks like a
-    key if it begins a line or is followed by a colon. A topic name that appears only as a YAML value, for example in an
-    ACL, is not returned.
+    In a cluster file, each topic's name is a YAML key. So this function returns every word that looks like a key. A
+    word looks like a key if it begins a line or is followed by a colon. A topic name that appears only as a YAML value,
+    for example in an ACL, is not returned.
     """
     try:
         with open(file, encoding="utf-8", errors="replace") as source:

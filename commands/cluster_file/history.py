@@ -24,7 +24,8 @@ DIGESTS_MAX: Final = 3500
 
 Each digest records that one entry of the cluster file (a user, a set of ACLs or a schema) has existed in the cluster. A
 file may have more entries than this limit. The surplus entries then get no digest of their own. Instead, the broker
-adds one combined digest as soon as every entry has existed. Editing any entry invalidates the combined digest.
+adds one combined digest for all entries, once each of them has existed in the cluster at some time. Editing any entry
+invalidates the combined digest.
 """
 
 
@@ -40,10 +41,11 @@ class History:
         self.existed = frozenset(self._declared) if self._of_all in recorded else recorded
 
     def record(self, missing: Set[str]) -> str:
-        """Returns the new value of the broker setting that records which cluster file entries have ever existed.
+        """Returns the new value of the broker setting that stores the history of the cluster file's entries.
 
-        An entry is a user, a set of ACLs or a schema. The value is a comma-separated list of the entries' digests.
-        `missing` has the digests of the declared entries that the cluster lacks now.
+        An entry is a user, a set of ACLs or a schema. The value is a comma-separated list with the digest of each entry
+        that has ever existed in the cluster. `missing` contains the digests of the declared entries that the cluster
+        lacks now.
         """
         never_existed = missing - self.existed
         digests = [each for each in dict.fromkeys(self._declared) if each not in never_existed]
@@ -52,7 +54,7 @@ class History:
 
 
 def user_digest(name: str, user: User) -> str:
-    """Returns the digest of a user that the cluster file declares.
+    """Returns the digest of a user's entry in the cluster file.
 
     Brokers store the digest once the user exists in the cluster. If the user is deleted later, the stored digest keeps
     the node from creating the user again.

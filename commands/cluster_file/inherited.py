@@ -1,6 +1,7 @@
 """Finds the settings that topics inherit from the brokers' server.properties.
 
-A cluster that is created from an exported cluster file would lack these settings.
+These settings are not set on the topics themselves. So a cluster that is created from an exported cluster file would
+lack them.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from config.keys import TOPIC_KEYS
 
 class InheritedSettings:
     def __init__(self, configs: Mapping[int, Mapping[Resource, list[Entry]]]) -> None:
-        """Takes the topics' settings as each running broker reports them, by broker id."""
+        """`configs` maps the id of each running broker to the topic settings that the broker reports."""
         self._configs = configs
         self._left_out: set[str] = set()
         self._differing: set[str] = set()

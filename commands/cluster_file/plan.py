@@ -1,7 +1,7 @@
 """Compares a cluster file with a cluster, and applies the differences.
 
-The cluster validates each change before the first one is made. Nothing is ever removed, and each step can be repeated,
-so the next run completes an interrupted one.
+The cluster validates all changes before any of them is made. Nothing is ever removed, and each step can be repeated. So
+if a run is interrupted, the next run completes the work.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from common.listing import some_of
 from config.dead_letters import TOPIC_NAME
 
 VISIBLE_S: Final = 15.0
-"""How long to wait after applying a cluster file until the broker's responses show the changes."""
+"""The maximum time to wait for the changes from a cluster file to appear in the broker's responses."""
 PAUSE_S: Final = 0.02
 
 
@@ -35,7 +35,7 @@ class Applier(NamedTuple):
     wanted: Declarations
     withholds: bool = False
     running_brokers: Sequence[int] | None = None
-    """The ids of the running brokers, for a client that cannot list them itself."""
+    """The ids of the running brokers. Set this if `client` cannot list the brokers."""
     existed: frozenset[str] = frozenset()
 
     def plan(self, *, updates_passwords: bool = False) -> Plan:

@@ -1,9 +1,9 @@
-"""Plans the registration of a cluster file's schemas.
+"""Plans the registration of the schemas that a cluster file declares.
 
 A schema needs no change if it equals any existing version of its subject.
 
-A file may refer to several versions of one subject. They are registered from oldest to newest, because the last one
-registered becomes the latest version, which producers use.
+A file may refer to several versions of one subject. These versions are registered from oldest to newest, because the
+last one registered becomes the latest version, which producers use.
 """
 
 from __future__ import annotations
@@ -75,8 +75,8 @@ class SubjectPlanner:
         """Fetches and caches what planning will need to know about a subject. Returns False if the registry rejects a
         request.
 
-        The error is not reported here. Planning repeats the request later, and reports the error with its line in the
-        file.
+        The error is not reported here. Planning repeats the request later, and reports the error together with the
+        subject's line in the cluster file.
         """
         try:
             self._fill_caches(subject)
@@ -87,7 +87,8 @@ class SubjectPlanner:
         return True
 
     def _fill_caches(self, subject: Subject) -> int | None:
-        """Sends the registry requests that are needed to plan a schema, and caches the responses for `_resolve`.
+        """Sends the registry requests that are needed to plan a schema's registration, and caches the responses for
+        `_resolve`.
 
         Returns the schema's version, or None if it is not registered.
         """

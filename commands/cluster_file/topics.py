@@ -1,4 +1,4 @@
-"""Plans the topics of a cluster file, and the settings of topics, groups and the cluster."""
+"""Plans the changes that a cluster file requires: to topics, and to the settings of topics, groups and the cluster."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ _RELATED_KEYS: Final = (
     *(POLICY, "min.compaction.lag.ms", "max.compaction.lag.ms"),
     *(f"{stem}.{unit}" for stem in ("retention", "local.retention", "remote.copy.lag") for unit in ("ms", "bytes")),
 )
-"""The topic settings whose values must fit together, such as retention.ms and local.retention.ms.
+"""The topic settings whose values must be consistent with each other, such as retention.ms and local.retention.ms.
 
 A topic may inherit some of these values. A new cluster-wide default can therefore make a topic's settings invalid.
 """
@@ -110,9 +110,9 @@ def retention_part(client: Client, wanted: Declarations) -> Declarations:
 def _configs_that_keep_most(config: Config) -> Iterator[Config]:
     """Yields worst-case guesses at the settings that a topic has on an unreachable broker.
 
-    A topic can inherit settings from the broker's own defaults, which are unknown here. These defaults decide whether a
-    change deletes records. For example, setting retention.ms=1000 deletes records if the broker's default is unlimited
-    retention.
+    A topic can inherit settings from a broker's own defaults, and an unreachable broker cannot report them. These
+    defaults can decide whether a change deletes records. For example, setting retention.ms=1000 deletes records if the
+    broker's default is unlimited retention.
 
     Each guess is a copy of `config` that assumes the riskiest broker defaults, such as unlimited retention.
     """
@@ -201,7 +201,7 @@ class TopicPlanner:
 
     @cached_property
     def _configs_of_brokers(self) -> dict[int, dict[str, Config]]:
-        """The topics' settings as each reachable broker reports them.
+        """The topics' settings according to each reachable broker, by broker id and then by topic name.
 
         Each broker has its own defaults, so a topic can keep its records longer on one broker than on another.
         """
@@ -290,7 +290,7 @@ class TopicPlanner:
         return [partial(alter_configs, self._client, resource, values)]
 
     def _change_topic(self, name: str, defaults: Mapping[str, str]) -> tuple[Steps, Steps]:
-        """Plans the setting changes of an existing topic.
+        """Plans the changes to an existing topic's settings.
 
         Returns two lists: the steps to run before the new cluster `defaults` are set, and the steps to run afterwards.
         """
@@ -315,8 +315,8 @@ class TopicPlanner:
     def _create_topics(self, names: Sequence[str], defaults: Mapping[str, str]) -> Steps:
         """Plans to create the topics in `names`. `defaults` has the new cluster-wide topic defaults.
 
-        Most topics are created after the defaults change. The returned list has the step that creates these topics. The
-        caller must schedule this step after the defaults change.
+        Most topics are created after the new defaults are set. The returned list has the step that creates these
+        topics, and the caller must schedule it accordingly.
 
         A topic that is valid only under the old defaults must be created earlier. For such topics, this method appends
         a separate step directly to the plan.

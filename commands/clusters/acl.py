@@ -1,4 +1,4 @@
-"""`barnabas acl`: lists, adds and removes ACLs, written as in `acl allow User:alice read,write topic orders`."""
+"""`barnabas acl`: lists, adds and removes ACLs. Example: `acl allow User:alice read,write topic orders`."""
 
 from __future__ import annotations
 

@@ -168,7 +168,7 @@ def add_yes(parser: argparse.ArgumentParser) -> None:
 
 
 def target_of(options: argparse.Namespace) -> Target:
-    """Returns the cluster to connect to, and sets `options.command_config` to the properties file that applies.
+    """Returns the cluster to connect to, and sets `options.command_config` to its client properties file.
 
     The result is cached in `options`, so that `profile use` in another terminal cannot redirect a running command.
     """

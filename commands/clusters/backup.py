@@ -1,4 +1,5 @@
-"""`barnabas backup`: shows the state of a backup, lists its points, and verifies it. It never writes to the store."""
+"""`barnabas backup`: shows a backup's state, lists the backup points, and verifies the backup. The command never writes
+to the object store."""
 
 from __future__ import annotations
 

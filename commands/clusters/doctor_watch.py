@@ -119,7 +119,7 @@ def _read_senders(options: argparse.Namespace) -> dict[str, Callable[[Notificati
 
 
 def _add_variable(receivers: list[str], option: str) -> list[str]:
-    """Returns `receivers` plus the alert receiver in the environment variable BARNABAS_WATCH_<OPTION>, if it is set.
+    """Returns `receivers` plus any alert receiver that the environment variable BARNABAS_WATCH_<OPTION> names.
 
     `barnabas init` configures a receiver through this variable. That receiver must keep getting alerts when the user
     names other receivers on the command line.
@@ -129,7 +129,8 @@ def _add_variable(receivers: list[str], option: str) -> list[str]:
 
 
 def _read_urls(options: argparse.Namespace, option: str) -> dict[str, HttpReceiver]:
-    """Returns the HTTP receivers of `--webhook` or `--ping`, keyed by names for the log, such as `--webhook 1`."""
+    """Returns the HTTP receivers of `--webhook` or `--ping`. Each key is the receiver's name in log messages, such as
+    `--webhook 1`."""
     urls = list(getattr(options, option))
     for file in getattr(options, f"{option}_file"):
         try:

@@ -371,11 +371,11 @@ _CHANGE_COLUMNS = (
 def _change_offsets(
     client: Client, new_types: Mapping[str, str], plan: Callable[[str, Offsets], Offsets], options: argparse.Namespace
 ) -> int:
-    """Shows the new offsets of some groups, asks for confirmation, and sets the offsets. With --dry-run, only shows
-    them.
+    """Shows the new offsets of some groups, asks for confirmation, and sets the offsets. With --dry-run, only shows the
+    offsets.
 
-    The keys of `new_types` are the groups to change. A group that does not exist yet is created with the type given
-    there. `plan` takes a group's id and current offsets, and returns the new offsets.
+    The keys of `new_types` are the groups to change. A group that does not exist yet is created with its type from
+    `new_types`. `plan` takes a group's id and current offsets, and returns the new offsets.
     """
     from client.any_group import set_positions
 

@@ -1,5 +1,5 @@
-"""The output fields and table columns for time lag (how long records have been waiting) in `group list` and `group
-describe`.
+"""The output fields and table columns with which `group list` and `group describe` show time lag (how long records have
+been waiting).
 """
 
 from __future__ import annotations
@@ -13,8 +13,8 @@ from protocol.extensions.group_lag import Age, GroupLag
 
 
 def progress_fields(group: GroupLag | None, partition: str | None = None) -> Row:
-    """Returns the output fields for the time lag of a group or one of its partitions. All are None if the lag is
-    unknown.
+    """Returns the output fields for the time lag of a group, or for its time lag in `partition`. All fields are None if
+    the lag is unknown.
     """
     lag = None if group is None else group.total if partition is None else group.partitions.get(partition)
     row: dict[str, object] = {"progress": None if lag is None else lag.progress.value}

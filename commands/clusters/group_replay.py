@@ -1,8 +1,8 @@
 """`barnabas group replay`: sends the dead letters of a share group back to their source topics.
 
-A dead letter names the topic and offset of the original record, and the command reads the record from there. But the
-dead letter has no topic id. If the topic was deleted and created again, the offset may now hold an unrelated record.
-The command detects this in one of two ways:
+A dead letter names the topic and offset of the original record, and the command reads the original record at that
+offset. But the dead letter has no topic id. If the topic was deleted and created again, the offset may now hold an
+unrelated record. The command detects this in one of two ways:
 
 - If the dead letter contains a copy of the original key and value, the record must match that copy.
 - Otherwise, the record's timestamp must be at most an hour later than the dead letter's.

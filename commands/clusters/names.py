@@ -20,10 +20,10 @@ _TIMEOUT_S: Final = 1.0
 
 
 def names_of(kind: str, options: argparse.Namespace) -> list[str]:
-    """Returns the cluster's names of one kind, such as topics, for shell completion.
+    """Returns names for shell completion, such as the names of the cluster's topics. `kind` says what to list.
 
-    Returns an empty list if the cluster responds with an error, or too slowly. No error is printed, because the command
-    will report it when it runs.
+    Returns an empty list if the cluster is too slow or responds with an error. Nothing is printed, because the command
+    being typed will report the error when it runs.
 
     The names are fetched on a background thread, which does not keep the process from exiting.
     """
@@ -61,8 +61,8 @@ def _give_up(why: str) -> None:
 
 
 def names_in(client: Client, kind: str) -> Collection[str]:
-    """Returns the cluster's names of one `kind`: topics, brokers, groups, partitions, users, transactional ids or
-    metrics subscriptions.
+    """Returns the names of the cluster's resources of one `kind`: topics, brokers, groups, partitions, users,
+    transactional ids or metrics subscriptions.
     """
     match kind:
         case "topic":

@@ -1,4 +1,4 @@
-"""`barnabas profile`: saves the addresses and credentials of clusters under names. Counterpart: `rpk profile`."""
+"""`barnabas profile`: saves a cluster's addresses and credentials as a named profile. Counterpart: `rpk profile`."""
 
 from __future__ import annotations
 

@@ -336,8 +336,8 @@ def _run_level(options: argparse.Namespace) -> int:
 def _match_subjects(registry: Registry, wanted: list[str]) -> list[str]:
     """Returns the subjects that match the names and patterns in `wanted`.
 
-    A name that the registry does not list is returned too, with a note on standard error. This is because a subject can
-    have a compatibility level before its first version is registered.
+    A name that the registry does not list is returned too, with a note on standard error. The registry lists only
+    subjects with a version, but a subject without one can still have a compatibility level.
     """
     if not wanted:
         return []

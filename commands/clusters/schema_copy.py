@@ -1,4 +1,7 @@
-"""`barnabas schema copy`: shows the plan of `commands/schemas/copying.py`, and applies it."""
+"""`barnabas schema copy`: shows what would be copied between two registries, and then copies it.
+
+`commands/schemas/copying.py` plans and makes the copy.
+"""
 
 from __future__ import annotations
 

@@ -46,7 +46,7 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _column_type(text: str) -> tuple[str, str]:
-    """Parses `COLUMN=TYPE` into the column's name and its SQL type. An argparse type."""
+    """Parses `COLUMN=TYPE` into the column's name and its SQL type. For use as `type=` in argparse."""
     column, _, type_ = text.rpartition("=")
     if not (column.strip() and type_.strip()):
         raise argparse.ArgumentTypeError(f"{text!r} is not a column and its type: write it as total=DOUBLE")

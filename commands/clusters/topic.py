@@ -336,7 +336,7 @@ def _warn_of_internal(names: Sequence[str]) -> None:
 
 
 def _record_count_text(client: Client, names: Sequence[str]) -> str:
-    """Returns a text such as `120 records` for the topics.
+    """Returns the total number of records in the topics, as a text such as `120 records`.
 
     The number is computed from offsets, so it is too high for compacted topics.
     """

@@ -17,7 +17,7 @@ HANDSHAKE_S: Final = 10.0
 
 
 def key_for_cluster(properties: Mapping[str, str], stores: Stores) -> KeyEntry | None:
-    """Chooses the TLS client key for this cluster from a key store with several keys.
+    """Chooses which of a key store's keys to use as the TLS client key for this cluster.
 
     A trial TLS handshake with a bootstrap server selects the key. If no server responds, the key store's first key is
     returned.

@@ -31,8 +31,8 @@ def open_client(
 ) -> Client:
     """Returns a client for the bootstrap `servers`.
 
-    The client starts from `settings`. The properties file at the path `config` overrides those settings. The KEY=VALUE
-    texts in `pairs` override the file.
+    `settings` has the client's default settings. The properties file at the path `config` overrides those settings. The
+    KEY=VALUE texts in `pairs` override the file.
     """
     files = [] if config is None else [config]
     properties = client_properties(*files, servers=servers, of_controllers=of_controllers) | key_values(pairs)

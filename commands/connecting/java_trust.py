@@ -41,8 +41,8 @@ at any time.
 def java_trust_settings(library: ModuleType, trusted: Iterable[str]) -> dict[str, Any]:
     """Returns librdkafka settings that make a client trust the PEM certificates in `trusted`, as Java would.
 
-    The certificates apply to the next client that is created with `library`, the confluent-kafka module. The result is
-    empty if our C extension is missing.
+    `library` is the confluent-kafka module. The certificates apply to the next client that is created with that module.
+    The result is empty if our C extension is missing.
     """
     path = getattr(_native, "__file__", None)
     if path is None or not hasattr(helper := ctypes.CDLL(path), "conf_init"):
@@ -62,7 +62,7 @@ def java_trust_settings(library: ModuleType, trusted: Iterable[str]) -> dict[str
 
 
 def _make_verify_callback(trusted: frozenset[bytes]) -> Callable[..., int]:
-    """Returns a callback that accepts a broker's certificate chain if it contains one of the `trusted` certificates.
+    """Returns a callback that accepts a broker's certificate chain if the chain contains a certificate from `trusted`.
 
     The callback sees one certificate at a time. OpenSSL calls it in two phases:
 

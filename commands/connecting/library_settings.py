@@ -88,8 +88,8 @@ _PARTITIONER: Final = "partitioner.class"
 _LIBRARY_PARTITIONER: Final = "partitioner"
 """The name of librdkafka's `partitioner` property.
 
-librdkafka and Java hash keys differently. Users can set this property to send each key to the same partition as their
-own librdkafka-based producers do.
+librdkafka and Java hash keys differently. Users can set this property to match the partitioning of their own
+librdkafka-based producers.
 """
 _ROUND_ROBIN: Final = "org.apache.kafka.clients.producer.RoundRobinPartitioner"
 _LEVELS: Final = tuple(f"compression.{codec}.level" for codec in ("gzip", "lz4", "zstd"))
@@ -162,7 +162,7 @@ def library_settings(kind: str, properties: Mapping[str, str]) -> dict[str, str 
 def _of_producer(
     properties: Mapping[str, str], numbers: dict[str, int], words: Mapping[str, str]
 ) -> dict[str, str | int]:
-    """Returns the librdkafka producer settings that are derived from several Java properties, such as the partitioner.
+    """Returns the librdkafka producer settings that need more than a one-to-one translation, such as the partitioner.
 
     May also increase delivery.timeout.ms in `numbers`, so that the timeout exceeds linger.ms.
     """
@@ -186,7 +186,7 @@ def _of_producer(
 
 
 def _of_consumer(properties: Mapping[str, str], numbers: dict[str, int], words: dict[str, str]) -> dict[str, str | int]:
-    """Returns the librdkafka consumer settings that are derived from other Java properties, such as the assignors.
+    """Returns the librdkafka consumer settings that need more than a one-to-one translation, such as the assignors.
 
     Also modifies its arguments: it may increase max.poll.interval.ms in `numbers`, and translate auto.offset.reset in
     `words`.
@@ -212,8 +212,8 @@ def _of_consumer(properties: Mapping[str, str], numbers: dict[str, int], words: 
 def _assignors(text: str) -> str:
     """Translates Java's partition.assignment.strategy into librdkafka's assignor names.
 
-    librdkafka cannot mix cooperative and eager assignors. If both are listed, only the eager ones are kept. A Java
-    group that offers both kinds uses the eager protocol too.
+    librdkafka cannot mix cooperative and eager assignors. If both are listed, only the eager ones are kept. Java
+    consumers that list both kinds also use the eager protocol.
     """
     known = {"RangeAssignor": "range", "RoundRobinAssignor": "roundrobin", "CooperativeStickyAssignor": ""}
     found = [known[name] for each in text.split(",") if (name := each.strip().rpartition(".")[2]) in known]

@@ -1,8 +1,8 @@
 """Configures librdkafka (confluent-kafka) from the properties of Kafka's Java clients.
 
 confluent-kafka is an optional dependency, and is imported on demand. Java's property names are translated. Where users
-would notice a difference, Java's defaults are used instead of librdkafka's: keys go to the same partitions as with
-Java, and the isolation level is read_uncommitted.
+would notice a difference, Java's defaults are used instead of librdkafka's: a record's key selects the same partition
+as in Java, and the isolation level is read_uncommitted.
 """
 
 from __future__ import annotations
@@ -62,10 +62,10 @@ def as_client_errors() -> Iterator[None]:
 
 
 def given_properties(kind: str, options: ParsedOptions, files: Sequence[str], pairs: Sequence[str]) -> dict[str, str]:
-    """Returns the producer or consumer properties that a Kafka tool's command line gives.
+    """Returns the producer or consumer properties given on a Kafka tool's command line.
 
     `files` are the names of the options that take a properties file. `pairs` are the names of the options that take
-    KEY=VALUE, which override the files.
+    KEY=VALUE. A property given as KEY=VALUE overrides the files.
     """
     properties = client_properties(*filter(None, map(options.value, files)), servers=options.value("bootstrap-server"))
     for name in pairs:
@@ -140,7 +140,7 @@ def _login(properties: Mapping[str, str]) -> dict[str, Any]:
 
 
 def warn(error: object) -> None:
-    """Prints a problem as a warning, while librdkafka keeps retrying. This is librdkafka's error callback."""
+    """Prints a problem as a warning. librdkafka uses this function as its error callback, and then keeps retrying."""
     text = text_of(error)
     if text.endswith("brokers are down"):
         # librdkafka does not report, for example, that a port expects TLS.
@@ -151,7 +151,7 @@ def warn(error: object) -> None:
 
 
 def warn_of_wrong_address(properties: Mapping[str, str], group: str | None = None) -> None:
-    """Checks at once whether any broker is reachable at its advertised address, and warns if none is.
+    """Warns immediately if no broker is reachable at its advertised address.
 
     Without this check, the user would wait ten seconds for librdkafka's error, which does not name the cause. If
     `group` is given, the function also warns if that group cannot get a coordinator.

@@ -27,7 +27,7 @@ def _folder() -> Path:
 
 
 def profile_path(name: str) -> Path:
-    """Returns the file of a profile, which may not exist. Raises ClientError for an invalid name."""
+    """Returns the path of a profile's file. The file need not exist. Raises ClientError for an invalid name."""
     if not _NAME.fullmatch(name) or name == NO_PROFILE:
         raise ClientError(
             f"{name!r} cannot name a profile: use up to 100 letters, digits, dots, hyphens and underscores, "

@@ -5,7 +5,7 @@ In order of precedence, the sources are: options, environment variables, the pro
 
 Profiles and admin.properties are called *saved connections*. A command picks up a saved connection even if the user
 does not name it. If the user then gives the address of another cluster, the saved credentials must not go there. So
-they are sent only to the addresses that are saved in the same file.
+saved credentials are sent only to the addresses that were saved with them.
 """
 
 from __future__ import annotations
@@ -50,8 +50,8 @@ class Target(NamedTuple):
     registry: str | None = None
     """The URL of the schema registry, if an option or an environment variable gives one."""
     saved_as: str | None = None
-    """A description of `config` for messages, such as `profile staging`. Set only if `config` is a profile or the
-    generated admin.properties.
+    """A description of `config` for output to the user, such as `profile staging`. Set only if `config` is a profile or
+    the generated admin.properties.
     """
     hint: str | None = None
     """A sentence that says why a profile or admin.properties was not used.

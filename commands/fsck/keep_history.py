@@ -1,6 +1,6 @@
-"""Shows and applies the plan of `barnabas keep-history`, which `fsck/history/` makes.
+"""`barnabas keep-history`: shows and applies the plan that `fsck/history/` makes.
 
-The node's log directories are locked meanwhile.
+The node's log directories are locked while the command runs.
 """
 
 from __future__ import annotations

@@ -60,8 +60,8 @@ def _node_of(metadata: SalvagedMetadata, directory: str, identities: Mapping[str
     """Returns the id of the node that owns the log directories, or None if it is unknown.
 
     Three sources are tried in order. The first is the broker that has registered the directories in the cluster
-    metadata. Next comes the node id in a meta.properties, starting with the file in `directory`. Finally, if the
-    cluster has only one node, its id is used.
+    metadata. The second is the node id in the meta.properties files; the file in `directory` is tried first. Finally,
+    if the cluster has only one node, its id is used.
     """
     ids = {each.directory_id for each in identities.values()}
     brokers = metadata.image.cluster.brokers

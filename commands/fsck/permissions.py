@@ -1,4 +1,4 @@
-"""Checks that the owner of a log directory can read and write everything in it.
+"""Checks that the owner of a log directory can read and write the node's files in it.
 
 A node that was once started as another user, often root, leaves files that the directory's owner cannot open. Running
 `fsck --repair` as root can leave such files too, so that command runs this check as its last step.
@@ -48,13 +48,15 @@ class PermissionProblem(NamedTuple):
     path: str
     problem: str
     is_owned: bool
-    """Whether the file belongs to the owner of the log directory, who can then change the file's mode without root."""
+    """Whether the file belongs to the owner of the log directory. If so, that user can change the file's mode without
+    being root.
+    """
     mode: int
     """The mode that the file needs, so that its owner can read and write it."""
 
 
 def find_permission_problems(directory: str) -> Iterator[PermissionProblem]:
-    """Yields the files that the log directory's owner cannot read and write. There are none if root owns the
+    """Yields the files that the log directory's owner cannot read and write. Yields nothing if root owns the
     directory.
     """
     owner = os.stat(directory)
@@ -96,8 +98,8 @@ def findings_in(directory: str) -> Iterator[Finding]:
 
 
 def repair_permissions(directory: str) -> int:
-    """Fixes the owner and mode of the files in a log directory, and returns how many were wrong. Raises PermissionError
-    if that requires root."""
+    """Fixes the owner and mode of the files in a log directory, and returns how many files were fixed. Raises
+    PermissionError if a fix needs root privileges that this process lacks."""
     owner = os.stat(directory)
     count = 0
     for each in find_permission_problems(directory):
@@ -114,7 +116,8 @@ def repair_permissions(directory: str) -> int:
 def _open_without_links(directory: str, path: str) -> Iterator[int]:
     """Opens a path below `directory` without following symbolic links, and yields its file descriptor.
 
-    After the caller listed the files, the directory's owner could have replaced one of them, or a parent, with a link.
+    After the caller listed the files, the directory's owner could have replaced a file or one of its parent directories
+    with a link.
     """
     with ExitStack() as stack:
         descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)

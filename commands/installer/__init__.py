@@ -1,12 +1,13 @@
-"""Installs, upgrades and removes the package for servers, which `ops/release/package.py` builds.
+"""Installs, upgrades and removes the server package. `ops/release/package.py` builds that package: a shell script,
+followed by an archive.
 
 Start with `rules.py`, which decides the steps of an upgrade or a rollback, and `switch.py`, which runs them.
 
-The package contains conda-forge's Python and the wheel, so that an upgrade of the distribution cannot break the node.
-Releases are installed side by side, and one link selects the current one.
+The package contains conda-forge's Python and Barnabas's wheel, so that an upgrade of the Linux distribution cannot
+break the node. Releases are installed side by side, and one link selects the current one.
 
-- micromamba builds the runtime, and `tar` unpacks it. The shell script at the start of the package is our own, because
-  it must check glibc and the free space first, and unpack on the file system of the installation.
+- micromamba builds the runtime, and `tar` unpacks it. We wrote the package's shell script ourselves, because it must
+  check glibc and the free space first, and unpack onto the file system of the installation.
 - An upgrade runs the code of the new release. A rollback runs the code of the previous release, and so works even if
   the new release is broken.
 - The previous release cannot know which newer features make a rollback unsafe. So the new release writes checks for

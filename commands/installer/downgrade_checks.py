@@ -39,7 +39,9 @@ UNCHECKED_LEVELS: Final = (
 )
 _NODE_FILES: Final = ("cluster.key", "server.properties", "node.env")
 _SECRET: Final = re.compile(r'barnabas[._]backup[._]secret\b|"backup_secret"\s*:\s*"', re.IGNORECASE)
-"""Matches a configured backup secret: the setting, its environment variables, or the field in the cluster key."""
+"""Matches any of the ways to configure the backup's encryption secret: the setting, its environment variables, or the
+field in the cluster key.
+"""
 _SIZE_MAX: Final = 1 << 20
 
 
@@ -75,8 +77,8 @@ def _is_system(prefix: Path) -> bool:
 
 
 def _find_units(prefix: Path) -> dict[Path, str]:
-    """Returns the texts of the node's systemd unit and its drop-ins, by path, if the service belongs to the
-    installation in `prefix`.
+    """Returns the texts of the node's systemd unit file and drop-in files, keyed by path. The result is empty unless
+    the service belongs to the installation in `prefix`.
     """
     units = {}
     for file in (UNIT, *sorted(UNIT.parent.glob(f"{UNIT.name}.d/*.conf"))):

@@ -20,8 +20,8 @@ def list_differences(original: Path, copy: Path) -> Iterator[Path]:
 def repair_copy(original: Path, copy: Path) -> None:
     """Repairs the folder `copy`, so that it has the contents of the intact folder `original`.
 
-    Each missing or different file is moved from `original` to `copy`, so `original` is incomplete afterwards. Processes
-    can keep running from `copy` meanwhile, because each move is one rename, and equal files are not touched.
+    Each missing or different file is moved from `original` to `copy`, so `original` is incomplete afterwards. Programs
+    installed in `copy` can keep running meanwhile, because each move is one rename, and equal files are not touched.
 
     `original` must be synced to disk, and on the same file system as `copy`.
     """

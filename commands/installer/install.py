@@ -63,7 +63,7 @@ def run(options: argparse.Namespace) -> None:
 def _find_environment(releases: Releases, node: LocalNode) -> Path | None:
     """Returns the Python virtual environment that the systemd services or the `barnabas` command run from.
 
-    Returns None if they do not run from a virtual environment.
+    Returns None if there is no such environment.
     """
     programs = [Path(each) for each in map(find_python, node.units.values()) if each is not None]
     programs += [releases.command, releases.locate_python(VENV), *(each.resolve() for each in releases.links)]
@@ -82,8 +82,8 @@ def _check_nothing_is_overwritten(releases: Releases, environment: Path | None) 
 
 
 def _run_downgrade_checks(releases: Releases) -> None:
-    """Runs the installed release's downgrade checks before an older package replaces it. Raises SetupError if they
-    fail.
+    """Runs the installed release's downgrade checks before an older release replaces it. Raises SetupError if a check
+    fails.
 
     Only the installed release knows which of its features the older release may lack. Release 0.5.0 has no downgrade
     checks.
@@ -119,7 +119,7 @@ def _check_program(program: Path, releases: Releases, node: LocalNode) -> None:
 def _plan_edits(releases: Releases, node: LocalNode) -> tuple[list[FileEdit], list[str]]:
     """Returns the edits that an upgrade makes to configuration files, and lines that describe the edits to the user.
 
-    Edits of systemd units come first, because a unit may still point to the old program.
+    Edits of systemd units come first, because a unit's ExecStart line may still name the old program.
     """
     values: dict[Path, dict[str, str | None]] = {}
     description = []

@@ -1,4 +1,4 @@
-"""Controls this machine's systemd services during an upgrade, and queries their cluster.
+"""Controls this machine's systemd services during an upgrade, and queries the local node's cluster.
 
 The services are the node and the watcher (`doctor --watch`).
 """
@@ -62,7 +62,7 @@ class LocalNode:
         return NodeSetup(Plan(), self.installation, read_spec(self.installation), self.installation.read_key_in_use())
 
     def plan_stop_check(self, plan: Plan, timeout_s: float) -> str | None:
-        """Adds a step to the plan that waits until the node can stop safely.
+        """Adds a step to the plan: wait until the node can stop safely.
 
         Some nodes cannot stop without an outage even in a healthy cluster, for example a node with a partition's only
         replica. Returns a description of that outage for the user to confirm, or None if there would be no outage.
@@ -100,7 +100,8 @@ class LocalNode:
             return {name: each.level for name, each in describe_features(client).items()}
 
     def restart(self) -> None:
-        """Restarts the node unless somebody has stopped it. systemd completes a restart even if this process ends."""
+        """Restarts the node unless somebody has stopped it. Once begun, the restart completes even if this process
+        exits."""
         if self.has_key:
             update_unit_exceptions(self.installation, load_config(self.installation))
         run_tool("systemctl", "daemon-reload")
@@ -129,7 +130,7 @@ class LocalNode:
 
 
 def _read_command_lines() -> dict[str, str]:
-    """Returns the ExecStart line of two systemd units, by unit name: the node's unit and the `doctor --watch` unit.
+    """Returns the ExecStart lines of the node's systemd unit and of the `doctor --watch` unit, keyed by unit name.
 
     Units and drop-ins are read from disk, because an interrupted command may not have told systemd to reload them.
     """

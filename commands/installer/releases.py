@@ -8,8 +8,8 @@ repeatable.
     bin/barnabas-rollback   a script that returns to the previous release
     upgrade.json            a description of the last upgrade
 
-The rollback script has its own copy of the new release's downgrade checks. So the script works even if the new release
-is broken.
+The rollback script contains a copy of the downgrade checks of the release that was installed last. So the script works
+even if that release is broken.
 
 The installation folder may itself be a virtual environment. In that case, `bin/barnabas` is the only file of the
 environment that is replaced.
@@ -43,16 +43,16 @@ EXECUTABLE: Final = 0o755
 _FIRST_WITH_LEVEL_WARNING: Final = "0.6.0"
 """The first release whose installer warns if it cannot check the cluster's feature levels during a rollback.
 
-A rollback runs the installer of the release that it returns to. If that release is older than this version, the
-rollback script prints the warning instead.
+A rollback runs the installer of the release that it returns to. If that installer is too old to warn, the rollback
+script prints the warning itself.
 """
 _TEMPORARY: Final = ".barnabas-temporary"
 """The name of the installer's temporary folder. Only the process that holds the installation's lock uses the folder.
 
-The shell script at the start of the package also depends on this name, and on `_UNPACKED`.
+The server package's shell script (`ops/package/header.sh`) also depends on this name, and on `_UNPACKED`.
 """
 _UNPACKED: Final = ".barnabas-unpacked-"
-"""The name prefix of the folder into which a package unpacks itself.
+"""The name prefix of the folder into which the self-extracting server package unpacks its files.
 
 The rest of the name is the installer's process id. The installer keeps the folder open as file descriptor 9, which
 shows that the folder is still in use.
@@ -121,8 +121,9 @@ class Releases:
         `environment` is the virtual environment from which Barnabas ran before the upgrade. The release has a link to
         that environment.
 
-        A rollback runs the installer of the release that it returns to. But the Barnabas in the environment may be too
-        old to have an installer. So the current installer is copied from the folder `code` into the `venv` release.
+        A rollback runs the installer of the release that it returns to. But the Barnabas version in the environment may
+        be too old to have an installer. So the current installer is copied from the folder `code` into the `venv`
+        release.
         """
         temporary = self._clear_temporary()
         shutil.copytree(code, temporary / "installer", ignore=shutil.ignore_patterns("__pycache__"))
@@ -135,8 +136,8 @@ class Releases:
     def _publish(self, temporary: Path, release: str) -> None:
         """Renames the prepared folder `temporary` to `releases/<release>`.
 
-        If that folder already exists, only its differing files are replaced. The folder is never deleted first, because
-        processes may be running from it, or a rollback may need it.
+        If `releases/<release>` already exists, only the files that differ are replaced. That folder is never deleted
+        first, because processes may be running from it, or a rollback may need it.
         """
         make_folder(self.folder, EXECUTABLE)
         run_tool("sync", "-f", str(temporary))
@@ -171,7 +172,7 @@ class Releases:
     def _format_downgrade_checks(self, previous: str) -> list[str]:
         """Returns the lines of the rollback script that run the downgrade checks.
 
-        The lines contain the checks' source, so the script needs no file of this release.
+        The lines contain the checks' source code, so the script needs no file from the new release.
         """
         options = ["--warn"] if is_older(previous, _FIRST_WITH_LEVEL_WARNING) else []
         source = Path(downgrade_checks.__file__).read_text(encoding="utf-8")
@@ -235,7 +236,7 @@ class Releases:
 
 
 def find_node_folders(folder: Path) -> list[Path]:
-    """Returns the folders below `folder` that hold a node's data or cluster key, and so must not be deleted.
+    """Returns the folders below `folder` that hold a node's data or a cluster key. These folders must not be deleted.
 
     `barnabas serve` puts its data into the working directory, and a user may have run it inside the installation's
     folders.

@@ -1,5 +1,5 @@
 """Checks that this release can run a node on this machine. The check runs in a separate process, because loading a
-library may crash that process.
+library may cause a crash.
 """
 
 from __future__ import annotations

@@ -82,8 +82,8 @@ def list_program_paths(releases: Releases) -> list[Path]:
 
 
 def list_kept(installation: Installation) -> dict[str, str]:
-    """Returns the paths and URLs that `uninstall` keeps, each with its purpose. Works even with invalid node
-    settings.
+    """Returns the paths and URLs that `uninstall` keeps, each with its purpose. Works even if the node's settings are
+    invalid.
     """
     settings = read_settings(installation.server_settings)
     names = ",".join(settings.get(key, "") for key in ("log.dirs", "log.dir", "metadata.log.dir"))
@@ -113,7 +113,7 @@ def check_nothing_else_is_deleted(paths: Iterable[Path], kept: Mapping[str, str]
 def remove_program(releases: Releases, paths: Sequence[Path]) -> None:
     """Deletes the program's paths, and then the installation's folders if they are empty.
 
-    This process runs from the deleted files, so it cannot import any more modules afterwards.
+    This process's own code is among the deleted files, so the process cannot import any more modules afterwards.
     """
     for each in paths:
         releases.remove(each)

@@ -45,8 +45,8 @@ def run(arguments: Sequence[str]) -> int:
 def _brokers(client: Client, servers: str) -> list[Node]:
     """Returns the cluster's brokers, sorted by id.
 
-    If the cluster responds but lists no brokers yet, this retries until the API timeout. If the cluster is unreachable,
-    ClientError is raised at once.
+    If the cluster responds but lists no brokers yet, this retries until `SETTINGS.api_timeout_s` has passed. If the
+    cluster is unreachable, ClientError is raised at once.
     """
     until = time.monotonic() + SETTINGS.api_timeout_s
     while True:

@@ -1,5 +1,5 @@
-"""`kafka-configs`: settings of topics, brokers, loggers, groups and client metrics; quotas (`quota_configs.py`).
-Counterpart: ConfigCommand."""
+"""`kafka-configs`: shows and changes the settings of topics, brokers, loggers, groups and client metrics. Quotas are
+handled in `quota_configs.py`. Counterpart: ConfigCommand."""
 
 from __future__ import annotations
 
@@ -75,9 +75,9 @@ OPTIONS: Final = Options(
 class EntityKind(NamedTuple):
     resource_type: int
     source: int | None
-    """The `config_source` that DescribeConfigs reports for a value set directly on an entity of this kind.
+    """The `config_source` that DescribeConfigs reports for an entity's own (not inherited) values.
 
-    `--describe` uses it to show only the entity's own values. None means that `--describe` shows all values, including
+    `--describe` shows only the values with this source. None means that `--describe` shows all values, including
     inherited ones.
     """
 

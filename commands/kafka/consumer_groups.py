@@ -1,7 +1,7 @@
 """`kafka-consumer-groups`: lists, describes and deletes groups, and changes their offsets.
 
-Like Kafka's tool, it prints a line that begins with "Error:" and exits with 0 if the cluster rejects a request. A usage
-error exits with 1. Counterpart: ConsumerGroupCommand.
+If the cluster rejects a request, the command prints an "Error:" line and exits with 0, like Kafka's tool. A usage error
+exits with 1. Counterpart: ConsumerGroupCommand.
 """
 
 from __future__ import annotations

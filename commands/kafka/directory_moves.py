@@ -76,8 +76,8 @@ class DirectoryMoves:
         )
 
     def _move(self, targets: Paths) -> None:
-        """Starts moving replicas to the `targets` directories. If a broker has not yet created a newly assigned
-        replica, the request is retried.
+        """Starts moving replicas to the `targets` directories. The request is retried if a broker has not yet created
+        its replica.
         """
         deadline_s = time.monotonic() + self._timeout_s
         for broker in self.brokers:

@@ -1,6 +1,6 @@
 """The repartition and changelog topics that `kafka-streams-groups` deletes.
 
-An application can declare any topic as internal. To be safe, a topic is deleted only if its name also follows Kafka
+An application can declare any topic as internal. To be safe, such a topic is deleted only if its name follows Kafka
 Streams' naming scheme for internal topics.
 """
 

@@ -118,8 +118,8 @@ def _lines(source: Source) -> Iterator[bytes]:
 
 
 def _check_different(separators: Mapping[str, str]) -> None:
-    """Raises ClientError if two of the configured separators for record headers are equal. `key.separator` is not
-    compared.
+    """Raises ClientError if two of the configured separators for record headers are equal. `key.separator` may equal
+    any of them.
     """
     names = [name for name in separators if name != "key.separator"]
     for number, name in enumerate(names):

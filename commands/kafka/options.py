@@ -109,7 +109,7 @@ class Options:
         return ParsedOptions(values, order)
 
     def usage(self, problem: str) -> UsageError:
-        """Returns an error with the problem, followed by the list of options."""
+        """Returns an error whose message is `problem`, followed by the list of options."""
         rows = self.rows()
         width = max(len(shown) for shown, _ in rows) + 2
         lines = [f"{shown:<{width}}{help_text}" for shown, help_text in rows]
@@ -118,7 +118,9 @@ class Options:
         return UsageError(f"{text}\n{examples_text(self._command)}".rstrip())
 
     def rows(self) -> list[tuple[str, str]]:
-        """Returns a pair for each option: its name with the placeholder for its value, and its help text."""
+        """Returns (syntax, help text) for each option. The syntax is the option's name and any placeholder for a
+        value.
+        """
         return [(_format_option(option), option.help) for option in self._options.values()]
 
     def _option(self, name: str) -> Option:

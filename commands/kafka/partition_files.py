@@ -1,4 +1,4 @@
-"""Reads the JSON input files of Kafka's tools. These files list partitions, offsets and replicas."""
+"""Reads the JSON files that Kafka's tools take as input. These files list partitions, offsets and replicas."""
 
 from __future__ import annotations
 

@@ -83,5 +83,5 @@ def _number(key: str, text: str) -> float:
 
 
 def _hash(entity: Mapping[str, str | None]) -> int:
-    """Returns Java's ClientQuotaEntity.hashCode, so that entities are printed in the same order as by Kafka's tool."""
+    """Returns Java's ClientQuotaEntity.hashCode, so that entities are printed in the order that Kafka's tool uses."""
     return 31 + sum(java_string_hash(kind) ^ java_string_hash(name or "") for kind, name in entity.items())

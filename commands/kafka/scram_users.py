@@ -38,7 +38,7 @@ def alter(client: Client, user: str, added: Mapping[str, str], deleted: Sequence
 
 
 def _password(mechanism: str, text: str) -> NewPassword:
-    """Parses a SCRAM credential of the form `[iterations=N,]password=P`. Errors never quote the text."""
+    """Parses a SCRAM credential of the form `[iterations=N,]password=P`. Error messages never contain `text`."""
     match = _PASSWORD.fullmatch(text)
     if match is None:
         raise UsageError(f"Invalid credential property {mechanism}: it must be [password=...]")

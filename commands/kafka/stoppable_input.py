@@ -1,7 +1,7 @@
 """Reads standard input, and treats SIGINT or SIGTERM like the end of the file.
 
-Lines that were read before the signal are still delivered. The signal only wakes a blocked read, so it never interrupts
-the program between reading a line and using it.
+Lines that were read before the signal are still delivered. The signal does nothing but wake a blocked read, so it never
+interrupts the program between reading a line and using it.
 """
 
 from __future__ import annotations
@@ -35,7 +35,9 @@ class StoppableInput:
                 signal.signal(number, self._on_signal)
 
     def readline(self, size: int, /) -> bytes:
-        """Returns the next line with its terminator, at most `size` bytes; empty at the end of the input."""
+        """Returns the next line, including its terminator, but no more than `size` bytes. At the end of the input, the
+        result is empty.
+        """
         return self.until(b"\n", size)
 
     def until(self, end: bytes, size: int, /) -> bytes:
@@ -64,7 +66,7 @@ class StoppableInput:
         return self._read.startswith(mark) and bool(self._take(len(mark)))
 
     def peek(self, size: int, /) -> bytes:
-        """Returns up to `size` bytes without consuming them. Blocks only until one byte is available."""
+        """Returns up to `size` bytes without consuming them. Waits for input only if no byte is available yet."""
         if not self._read:
             self._read_more()
         return bytes(self._read[:size])

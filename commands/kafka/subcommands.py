@@ -1,4 +1,4 @@
-"""The parser of Kafka's tools that have subcommands (`kafka-cluster cluster-id`). Counterpart: argparse4j."""
+"""The argument parser for Kafka tools with subcommands, such as `kafka-cluster cluster-id`. Counterpart: argparse4j."""
 
 from __future__ import annotations
 

@@ -18,7 +18,7 @@ class Column(NamedTuple):
 
 
 def lines(columns: Sequence[Column], rows: Iterable[Sequence[object]]) -> list[str]:
-    """Returns the lines of a table, starting with its header. None is shown as MISSING."""
+    """Returns the lines of a table, starting with its header. A cell that is None is shown as `MISSING`."""
     cells = [[MISSING if cell is None else escape(str(cell)) for cell in row] for row in rows]
     widths = [
         max([column.width, *(len(row[number]) for row in cells)]) if column.width and column.grows else column.width

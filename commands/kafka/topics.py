@@ -224,7 +224,7 @@ _ACTIONS: Final[dict[str, Callable[[Client, ParsedOptions], None]]] = {
 def _partition_filter(
     options: ParsedOptions, alive: frozenset[int]
 ) -> Callable[[Partition, int, Reassignment | None], bool] | None:
-    """Returns the partition filter for options such as --under-replicated-partitions, or None if none is given.
+    """Returns the partition filter for options such as --under-replicated-partitions, or None without such options.
 
     A partition passes if it matches any of the given options.
     """

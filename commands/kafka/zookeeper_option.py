@@ -16,8 +16,8 @@ _COMMANDS: Final = ("kafka-topics", "kafka-configs", "kafka-console-consumer", "
 
 @contextmanager
 def without_zookeeper(name: str, arguments: Sequence[str]) -> Iterator[Sequence[str]]:
-    """Yields a tool's arguments with `--zookeeper` replaced by `--bootstrap-server` and the addresses of the brokers
-    registered in ZooKeeper.
+    """Yields a tool's arguments with `--zookeeper` replaced by `--bootstrap-server`. The brokers' addresses are looked
+    up in ZooKeeper.
 
     Raises ClientError if the lookup fails.
     """

@@ -1,4 +1,4 @@
-"""Finds the secret of an encrypted backup for the commands that take a backup URL."""
+"""Finds the secret of an encrypted backup. Used by the commands that take a backup URL."""
 
 from __future__ import annotations
 

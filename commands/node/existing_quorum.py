@@ -1,7 +1,7 @@
 """Keeps `format --standalone` from starting a second quorum for a cluster that is already running.
 
-This could happen when the first machine is rebuilt with its original commands. The new node would elect itself, and its
-empty metadata log could replace the logs of the other controllers.
+This could happen when an operator rebuilds the cluster's first machine by repeating the original setup commands. The
+new node would elect itself, and its empty metadata log could replace the logs of the other controllers.
 """
 
 from __future__ import annotations

@@ -1,4 +1,6 @@
-"""`barnabas keep-history`: chooses which metadata history survives after nodes were reverted to disk snapshots."""
+"""`barnabas keep-history`: chooses which of two metadata histories to keep. Two histories can arise when nodes are
+reverted to disk snapshots.
+"""
 
 from __future__ import annotations
 

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 START_ADVICE = "Start it with"
 COPY_PORT = 9192
-"""The port suggested for a restored copy of a node. The original may be using the default port on the same machine."""
+"""The port to suggest for a restored copy of a node, since the original node may still occupy the default port."""
 _HELP = """\
 Restores a node from the backup at URL into empty directories. The result is the cluster as it was at one instant, in
 Kafka's own format. The node's settings come from FILE, the environment, --data and --override, as for `barnabas serve`.

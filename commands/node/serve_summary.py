@@ -1,7 +1,8 @@
 """The summary that a plain `barnabas serve` prints on a terminal, in place of the log's INFO lines.
 
-The whole log is printed instead if the output goes to a file, a pipe or a container's log, where programs read it. The
-whole log is also printed for a multi-node cluster or a secured node, where operators need the details.
+The whole log is printed instead if the output goes to a file, a pipe or a container's log, because programs read such
+output. The whole log is also printed for a multi-node cluster or a secured node, because their operators need the
+details.
 """
 
 from __future__ import annotations
@@ -46,7 +47,7 @@ def wants_summary(config: NodeConfig, options: argparse.Namespace, environ: Mapp
 def _is_container_log() -> bool:
     """Whether the output goes to a container's main terminal (`docker run -t`), which `docker logs` records.
 
-    False for the terminal of `docker exec -t`. The main terminal is recognized because it belongs to process 1, or is
+    False for the terminal of `docker exec -t`. A terminal counts as the main terminal if it belongs to process 1, or is
     mounted at /dev/console.
     """
     if os.getsid(0) == 1:

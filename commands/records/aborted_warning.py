@@ -1,4 +1,4 @@
-"""Warns that the printed records may include aborted ones, if a command reads with read_uncommitted.
+"""When a command reads with read_uncommitted, warns that the printed records may include aborted ones.
 
 The warning appears once for each topic.
 """

@@ -38,15 +38,14 @@ class Bounds(NamedTuple):
     If False, the consumer waits at the end of the log for new records, until it reaches the stop offset.
     """
     unstable: Collection[TopicPartition] = ()
-    """The partitions that have an open transaction before their end offset. A read_committed consumer stops at that
-    transaction, before it reaches the end offset.
-    """
+    """The partitions whose last stable offset is below the end offset, because a transaction is open. A read_committed
+    consumer stops at that transaction, before it reaches the end offset."""
     times: TimeRange | None = None
     find_later: Callable[[], Bounds] | None = None
     """A function that looks up the current end offsets of the partitions, and returns them as new bounds.
 
     If the user asks to read until a time in the future, the offsets at which to stop are not known yet. The read loop
-    then calls this function once that time has passed. In all other cases the field is None.
+    then calls this function once that time has passed. Without such a future time, the field is None.
     """
 
     @property

@@ -1,8 +1,8 @@
 """Converts the text of a CSV cell to the JSON value of a field type.
 
 Numbers and dates have regional forms, so a cell such as `1,234` or `01/02/2026` can be ambiguous. A command line option
-can say how to read such a cell. Without the option, the notation is inferred from the file's unambiguous cells. If that
-fails too, the cell is rejected.
+can say how to read such a cell. Without the option, the notation is inferred from the file's unambiguous cells. If the
+notation cannot be inferred, the cell is rejected.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from schemas import InvalidValueError, json_values
 from schemas.field_types import CONTAINERS, FRACTIONS, INTEGERS, TIMES, FieldType, Kind
 
 OMITTED: Final[Any] = object()
-"""The sentinel for a cell whose field is left out of the record, and so gets its default."""
+"""The sentinel for a cell whose field is left out of the record. Such a field gets its default value."""
 NUMBERS: Final = INTEGERS | FRACTIONS
 
 NULL_MARKERS: Final = ("NULL", "\\N", "NA", "null")
@@ -27,7 +27,7 @@ _R_POWER_OF_TEN: Final = re.compile(r"-?[1-9]e\+\d\d", re.ASCII)
 """Matches round integers as the R language writes them to a CSV file, such as 1e+05 for 100000.
 
 An integer cell with an exponent is normally rejected, because a spreadsheet may have rounded it. R's numbers are exact,
-so they are accepted. They can be told apart because spreadsheets write a capital E.
+so they are accepted. R is recognized by its lowercase e, because spreadsheets write a capital E.
 """
 
 _BOOLEANS: Final = {
@@ -65,7 +65,8 @@ _PLAUSIBLE_S: Final = range(315_532_800, 7_258_118_400)
 class CellError(ValueError):
     """Raised for a CSV cell that does not fit its type, or is ambiguous.
 
-    The message has no subject, as in `is not a date`, because the caller puts the cell's text before it.
+    The error message has no grammatical subject, as in `is not a date`, because the caller puts the cell's text before
+    it.
     """
 
 
@@ -125,8 +126,8 @@ class CellParser:
         self._zone = zone
 
     def parse(self, cell: str, type_: FieldType) -> Any:
-        """Converts a CSV cell to a JSON value of the given type. Raises CellError if it does not fit or is
-        ambiguous.
+        """Converts a CSV cell to a JSON value of the given type. Raises CellError if the cell does not fit the type, or
+        is ambiguous.
         """
         kind, text = type_.kind, cell.strip()
         is_text = takes_any_text(type_)

@@ -33,7 +33,7 @@ class ChangeDetector:
         self._parser = CellParser(lambda _: (), ",", decimal_mark=".")
         self._warned: set[str] = set()
         self._common_fields: dict[int, tuple[FieldType | None, set[str]]] = {}
-        """Tracks, for each schema seen so far, which fields were present in all of its records.
+        """Tracks, for each schema seen so far, which fields were present in every record with that schema.
 
         Maps `id()` of the schema's parsed type to (the parsed type, the names of those fields).
         """
@@ -44,7 +44,7 @@ class ChangeDetector:
     ) -> None:
         """Warns about parts of a record that its CSV row does not preserve.
 
-        `cells` holds the cells made from the record's value, without columns such as the key.
+        `cells` holds only the cells that come from the record's value, and not, for example, the key's cell.
         """
         if record.value is None:
             self._has_tombstones = True
@@ -65,7 +65,7 @@ class ChangeDetector:
                 self._check_cell(name, bytes(fields[name]), cells[name], type_)
 
     def check_missing_fields(self, columns: Collection[str]) -> None:
-        """Warns if `produce` would fill in a missing field when it reads the CSV back.
+        """Warns if reading the CSV back with `produce` would add a field that the original record lacked.
 
         If a record lacks a field, the field is printed as an empty cell. `produce` may read that cell as null or as an
         empty string. `columns` names the fields to check.
@@ -137,7 +137,7 @@ def _is_certain(raw: bytes, cell: str, field: FieldType) -> bool:
 
     - text in a string field
     - objects and arrays
-    - the number and time types that only Avro and Protobuf have
+    - values of the numeric and time types that only Avro and Protobuf have
     """
     if not cell:
         return False

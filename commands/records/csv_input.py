@@ -1,4 +1,4 @@
-"""Converts the rows of a CSV file to records, whose values are JSON objects with a field for each column.
+"""Converts the rows of a CSV file to records. Each record's value is a JSON object with a field for each column.
 
 - Without a schema, every cell stays a string, because `007` and `1.10` are not always numbers.
 - The cell `NULL` means null in a non-text field, such as a number. In a text field, the cell stays the string "NULL",
@@ -42,8 +42,8 @@ class _Column(NamedTuple):
     place: int
     name: str
     path: tuple[str, ...]
-    """The path of the JSON field that this CSV column fills, such as `("address", "city")`. Empty if the cell is the
-    whole key or value.
+    """The path of the JSON field that this CSV column fills, such as `("address", "city")`. Empty if the column holds a
+    record's whole key or value.
     """
     type: FieldType
 
@@ -52,9 +52,10 @@ class CsvReader:
     def __init__(
         self, lines: Iterable[bytes], options: argparse.Namespace, key: FieldType | None, value: FieldType | None
     ) -> None:
-        """Reads the CSV header, and maps its columns to fields. Raises ClientError if they do not match.
+        """Reads the CSV header, and maps its columns to fields. Raises ClientError if the columns do not match the
+        fields.
 
-        `key` and `value` are the types of the schemas, or None without a schema.
+        `key` and `value` are the types of the key schema and the value schema. Each is None if there is no such schema.
         """
         self._table = table = CsvTable(
             lines,
@@ -139,7 +140,7 @@ class CsvReader:
     def _parse_whole(self, column: _Column) -> Any:
         """Parses a cell that holds an entire key or value, rather than one field of it.
 
-        In the key and value columns, `barnabas consume` writes JSON. For example, it writes the string abc as `"abc"`.
+        `barnabas consume` writes JSON in the key and value columns. For example, it writes the string abc as `"abc"`.
         So this method also accepts JSON in those columns.
         """
         cell = self._row.cells[column.place]

@@ -3,8 +3,8 @@
 The header is printed first, but any later record may have a new field. Unless `--columns` names the columns, there are
 two ways to handle this:
 
-- If `consume` has a limit and reads without a group, the rows are collected in a temporary file. The header and the
-  rows are printed when reading ends.
+- If the `consume` command has `--until` or `--num` and reads without a group, the rows are collected in a temporary
+  file. The header and the rows are printed when reading ends.
 - Otherwise, the first records determine the header. A later record with a new field causes an error, because that field
   would be lost.
 """
@@ -33,7 +33,7 @@ from common.times import time_text
 KEY: Final = "kafka_key"
 VALUE: Final = "kafka_value"
 COLUMNS_MAX: Final = 16_384
-"""The most columns that CSV output may have, which is the limit of a spreadsheet."""
+"""The maximum number of columns in CSV output. Spreadsheet programs have the same limit."""
 _FIELDS: Final = msgspec.json.Decoder(dict[str, msgspec.Raw])
 
 

@@ -18,7 +18,7 @@ from commands.records.scanner import RECORD_BYTES_MAX, TruncatedInputError
 DELIMITERS: Final = ",;\t|"
 LOOK_AHEAD_ROWS: Final = 1000
 _NAMED_DELIMITER: Final = re.compile(r'"?sep=(.)"?\s*', re.IGNORECASE)
-"""Matches the first line with which Excel declares the delimiter, such as `sep=;`."""
+"""Matches a line such as `sep=;`, which Excel uses at the start of a file to declare the delimiter."""
 _DATA: Final = re.compile(r"[-+]?\d[\d.,/:\sTZ+-]*", re.ASCII)
 _JSON: Final = re.compile(r'[\s\[]*[{\[]\s*(?:"|$)')
 _YEAR: Final = re.compile(r"(?:1[89]|2[01])\d\d", re.ASCII)
@@ -184,10 +184,10 @@ def _texts(lines: Iterable[bytes]) -> Iterator[str]:
 
 
 def _find_delimiter(texts: Iterator[str], line: int) -> str:
-    """Detects the delimiter: the candidate that splits the header into several columns.
+    """Detects the delimiter: the character in `DELIMITERS` that splits the header into several columns.
 
-    If several candidates do, the first data row decides: the delimiter must split that row into as many columns as the
-    header.
+    If more than one character splits the header, the first data row decides: the delimiter must split that row into as
+    many columns as the header.
     """
     samples = dict(zip(DELIMITERS, tee(islice(texts, LOOK_AHEAD_ROWS), len(DELIMITERS)), strict=True))
     widths = {each: _widths(sample, each) for each, sample in samples.items()}

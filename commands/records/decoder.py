@@ -36,11 +36,11 @@ class RecordDecoder:
     """Decodes consumed keys, values and headers for printing. Undecodable data stays as it is, with a warning."""
 
     def __init__(self, options: argparse.Namespace, *, uses_schemas: bool, is_copy: bool, quotes_text: bool) -> None:
-        """Creates a decoder for the command's options. Raises ClientError if `--decode` is given and no registry is
-        known.
+        """Creates a decoder that follows the command-line `options`. Raises ClientError if `--decode` is given and no
+        registry is known.
 
         Set `is_copy` if the user might feed the output to the `produce` command. A decoded Protobuf value then includes
-        its message name, because `produce` needs that name to encode the value again.
+        the name of its message type, because `produce` needs that name to encode the value again.
 
         With `quotes_text`, a key or value that decodes to plain text is returned as a quoted JSON string.
         """

@@ -26,7 +26,7 @@ from schemas.field_types import FieldType, Kind
 
 
 class PartEncoder(NamedTuple):
-    """Encodes either the keys or the values of records with one schema."""
+    """Uses one schema to encode one part of each record: either the key or the value."""
 
     serde: Serde
     target: Target
@@ -35,7 +35,7 @@ class PartEncoder(NamedTuple):
     def value_type(self) -> FieldType:
         """Returns the type of the values that this encoder's schema accepts.
 
-        Raises ClientError if the schema, or the chosen Protobuf message in it, is not found.
+        Raises ClientError if the schema, or the Protobuf message type that the user chose from it, is not found.
         """
         try:
             return self.serde.registry.schema(self.target.schema_id, self.target.subject).value_type(
@@ -48,9 +48,9 @@ class PartEncoder(NamedTuple):
         """Checks whether a union value could end up in the wrong branch when records are copied from the topic
         `origin`.
 
-        A copy decodes each record with the writer's schema, and encodes it again with this encoder's schema. If the
+        To be copied, a record is decoded with the writer's schema, and encoded again with this encoder's schema. If the
         schemas differ, the value may now fit another branch better. The writer's schema is unknown, so the method tries
-        every schema version in the subject of `origin` and in this encoder's subject.
+        every schema version in two registry subjects: that of the topic `origin`, and this encoder's own.
 
         Returns the names of the old and the new branch, or None if no such case is found.
         """
@@ -90,9 +90,9 @@ class RecordEncoder:
             self.value = _encoder(options, registry, "value", *value) if any(value) or options.encode else None
 
     def encoded(self, records: Iterable[ProducerRecord]) -> Iterator[ProducerRecord]:
-        """Yields the records with their keys and values encoded by the schemas.
+        """Yields the records with their keys and values encoded according to their schemas.
 
-        A null key or value stays null. If values have a schema, a record from a blank input line is skipped. Raises
+        A null key or value stays null. If a value schema is set, a record from a blank input line is skipped. Raises
         ClientError at the first record that does not match its schema.
         """
         for number, record in enumerate(records, 1):
@@ -116,8 +116,8 @@ class RecordEncoder:
         """Warns if copying records from the topic `origin` may move a union value to a different branch of its union.
 
         `consume --decode` prints a union value without its branch name, unless the value is ambiguous in the writer's
-        schema. So the encoder has to pick the branch from the value's fields. The encoder may have another version of
-        the schema than the writer had. In that version, the fields may fit a different branch better.
+        schema. So the encoder has to pick the branch from the value's fields. The encoder and the writer may use
+        different versions of the schema. In the encoder's version, the fields may fit a different branch better.
         """
         for part in filter(None, (self.key, self.value)):
             if pair := part.find_changed_branch(origin):

@@ -1,8 +1,8 @@
 """Warns when `produce` serializes a key differently from the keys that the topic already has.
 
-Partitioners and compaction compare bytes. So one logical key counts as several keys if its serialization varies. That
-happens if it is written both with and without a schema, or with different schema ids. To find out how a topic's keys
-are serialized, this module asks the registry and samples a few stored keys.
+Partitioners and compaction compare bytes. So one logical key counts as several keys if its serialization varies. The
+serialization varies if the key is written both with and without a schema, or with different schema ids. To find out how
+a topic's keys are serialized, this module asks the registry and samples a few stored keys.
 """
 
 from __future__ import annotations
@@ -177,7 +177,7 @@ class KeyWarning:
         """Whether a schema registry seems to be in use: the user has named one, or the cluster has a `_schemas` topic.
 
         This check does not try to connect to the registry's default port. A node starts its built-in registry on the
-        first connection, so the attempt itself would start a registry.
+        first connection, so the attempt itself would start that registry.
         """
         return named_url(self._options) is not None or SCHEMAS_TOPIC in topic_names(self._client)
 

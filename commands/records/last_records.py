@@ -3,8 +3,8 @@
 Subtracting N from the end offset is not enough, because transaction markers, aborted records and compaction leave
 offsets without a record. So the search reads the log backwards, and counts the records.
 
-The number of fetches is limited. At that limit, the search assumes that every unread offset holds a record. The output
-may then have fewer than N records, but never more.
+The number of fetches is limited. At that limit, the search assumes that every offset that it has not fetched holds a
+record. The output may then have fewer than N records, but never more.
 """
 
 from __future__ import annotations
@@ -29,7 +29,8 @@ from protocol.records.batch import CURRENT_MAGIC
 from protocol.records.fetched import batches_of
 
 FETCHES_MAX: Final = 50
-"""The most fetches, of up to 1 MiB each, that the search for the last N records makes in one partition."""
+"""The maximum number of fetches per partition in the search for the last N records. Each fetch reads up to 1 MiB. A
+full scan has no limit on the number of fetches."""
 TIMEOUT_S: Final = 30.0
 GROWTH: Final = 4
 
@@ -39,7 +40,7 @@ class BackwardSearch:
 
     def __init__(self, log: range, wanted: int) -> None:
         self.start = log.stop
-        """The offset at which to start reading.
+        """The search's result so far: the offset at which the consumer should start reading.
 
         It moves backwards to the earliest record that the search has counted.
         """
@@ -161,7 +162,7 @@ class LastRecords:
 def _record_offsets(part: RangePart) -> list[Sequence[int]]:
     """Returns the offsets of the fetched records, as one sequence per batch.
 
-    A batch is decoded only if its offsets have gaps.
+    A batch's records are decoded only if their offsets have gaps, or if the batch has an old message format.
     """
     found: list[Sequence[int]] = []
     try:

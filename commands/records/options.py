@@ -15,7 +15,7 @@ from commands.records.template import Part, TemplateError, parse_template
 from common.escaping import escape
 
 JSON: Final = "json"
-"""The name of the format with one JSON object per record, which `consume` writes to a pipe."""
+"""The name of the format with one JSON object per record. `consume` uses it when its output is a pipe."""
 CSV: Final = "csv"
 JSON_VALUES: Final = "jsonl"
 """The name of a `produce` input format. In this format, each JSON value becomes one record's value."""

@@ -1,7 +1,8 @@
 """The loop that polls records and writes them to the output.
 
 Output is flushed as soon as no more records are available. A group's offsets are stored only for records that were
-written. A record written to a pipe counts as written, even if the reader never uses it, as with `| head`.
+written. A record written to a pipe counts as written, even if the program at the other end never uses it, as with
+`| head`.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ from common.escaping import escape
 from protocol.ids import TopicPartition
 
 SLICE_S: Final = 0.2
-"""The longest time that one call may block inside librdkafka. Python's signal handlers cannot run during that time."""
+"""The time limit for one blocking call into librdkafka. Python's signal handlers cannot run during such a call."""
 PENDING_BYTES_MAX: Final = 1 << 16
 KEPT_BYTES: Final = 48 << 20
 
@@ -42,7 +43,7 @@ class ReadLoop:
         timeout_s: float | None = None,
         client: Client | None = None,
     ) -> None:
-        """Opens the consumer. `maximum` limits the number of records, and `timeout_s` the idle time.
+        """Opens the consumer. `maximum` limits the number of records, and `timeout_s` limits the idle time.
 
         If `client` is given, the loop uses it to read the partitions without a consumer group, and closes it at the
         end.
@@ -140,7 +141,7 @@ class ReadLoop:
         return False
 
     def ends_with(self, message: Any) -> bool:
-        """Prints the error that `message` carries, and returns whether reading must stop.
+        """Prints the error in a librdkafka message, and returns whether reading must stop.
 
         Reading stops at a corrupt record, as in Kafka. Raises ClientError for a permanent error.
         """
@@ -194,9 +195,7 @@ class ReadLoop:
         self._store()
 
     def _store(self) -> None:
-        """Stores the offsets of the records that have been written to the output, so that the consumer can commit
-        them.
-        """
+        """Gives the consumer the offsets that it may commit. They cover only records already written to the output."""
         for where, offset in self._seen.items():
             # If the partition has been reassigned, its new owner reads the records again.
             with suppress(self._library.KafkaException):
@@ -209,8 +208,8 @@ def _keep_freed_memory() -> None:
 
     Otherwise the kernel zeroes new pages for every fetch response, which costs a third of the CPU time.
 
-    glibc adapts to the program: after it has freed a large block, it keeps up to twice that much free memory for reuse.
-    This function triggers that by allocating and freeing one large block, without writing to it.
+    glibc adapts to the program: after it has freed a large block, it keeps up to twice the block's size in free memory.
+    So this function allocates and frees one large block, without writing to it.
     """
     bytes(KEPT_BYTES // 2)
 

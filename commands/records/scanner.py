@@ -31,7 +31,9 @@ from commands.records.template import (
 from common.escaping import escape
 
 RECORD_BYTES_MAX: Final = 1 << 27
-"""The largest accepted input record, far above any real one. It keeps input without delimiters from filling memory."""
+"""The size limit for an input record, far above any real record's size. Without it, input that has no delimiters could
+fill the memory.
+"""
 SHOWN_MAX: Final = 40
 _SIZES: Final = {text: size for size, text in SIZE_OF.items()}
 

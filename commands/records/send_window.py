@@ -1,4 +1,4 @@
-"""Limits the bytes of the records that a producer has queued. Does no I/O.
+"""Limits the total size of the records in a producer's queue. Does no I/O.
 
 A record's delivery timeout is already running while the record waits in the queue. So the queue may hold only as much
 as the network can send in a few seconds. The limit grows while brokers acknowledge records quickly, and shrinks
@@ -20,7 +20,7 @@ class SendWindow:
         self._limit_bytes = BYTES_MIN
         self._queued_bytes = 0
         self._sizes: deque[int] = deque()
-        """The sizes of the queued records, oldest first. Deliveries are confirmed in nearly this order."""
+        """The sizes of the queued records, oldest first. Brokers acknowledge the records in roughly the same order."""
         self.is_full = False
 
     def add(self, size: int) -> None:

@@ -29,7 +29,7 @@ from protocol.records.fetched import Fetched, batches_of
 RECORDS_MAX: Final = 500
 """The most records acquired in one poll, like Java's max.poll.records."""
 DRAINED_S: Final = 2.0
-"""How long fetches must keep returning nothing before a share group counts as empty.
+"""How long fetches must keep returning nothing before the command assumes that no records are left.
 
 One empty response is not enough, because a leader also returns nothing while it loads a partition's state.
 """
@@ -154,7 +154,7 @@ class ShareReadLoop(ReadLoop):
 
 
 def ensure_share_group(client: Client, group: str, partitions: Collection[TopicPartition], where: OffsetSpec) -> None:
-    """Creates the share group if it is missing, and sets its start offset to `where` in each partition that has none.
+    """Creates the share group if it is missing. In partitions where it has no start offset, sets one at `where`.
 
     Without a start offset, the group would by default begin at the end of the partition, and skip the existing records.
     An existing group can lack start offsets too, for example after its topic was deleted and created again.

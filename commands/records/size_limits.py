@@ -1,4 +1,5 @@
-"""Checks the records of `produce` against the topic's max.message.bytes, instead of librdkafka's own size limit.
+"""Checks the records of the `produce` command against the topic's max.message.bytes. This check replaces librdkafka's
+own size limit.
 
 max.message.bytes limits a whole batch. Java's producer splits a batch that the broker rejects as too large, but
 librdkafka never does. So this module also chooses a batch.size that fits the topic's limit.
@@ -19,8 +20,8 @@ REQUEST_BYTES_MAX: Final = 1_000_000_000
 _JAVA_BATCH_BYTES: Final = 16_384
 _DEFAULT_LIMIT_BYTES: Final = 1_048_588
 _MIN_OVERHEAD_BYTES: Final = 68
-"""The minimum overhead of a batch with one record, in bytes: the batch header and the record's fields other than its
-data.
+"""The minimum overhead of a batch with one record, in bytes: the batch header and the record's fields, not counting the
+record's data.
 """
 _MAX_OVERHEAD_BYTES: Final = 100
 _MAX_HEADER_OVERHEAD_BYTES: Final = 10
@@ -32,7 +33,7 @@ class SizeLimits:
         self._is_compressed = is_compressed
 
     def choose_batch_bytes(self, topic: str) -> int:
-        """Returns the batch.size to use for a topic, which is the topic's max.message.bytes.
+        """Returns the batch.size to use for a topic. This is normally the topic's max.message.bytes.
 
         If that setting cannot be read, returns Java's default batch size. This is safe, because a topic that rejected
         batches of that size would not work with Java producers either.

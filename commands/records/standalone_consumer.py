@@ -1,7 +1,8 @@
 """A consumer that reads partitions without a group.
 
-librdkafka cannot do that: it always looks up a group coordinator, which makes the cluster create `__consumer_offsets`.
-This class has the part of librdkafka's consumer interface that `ReadLoop` uses, and takes the same settings.
+librdkafka's consumer always looks up a group coordinator, which makes the cluster create `__consumer_offsets`.
+`StandaloneConsumer` avoids that lookup. It has the part of librdkafka's consumer interface that `ReadLoop` uses, and
+takes the same settings.
 """
 
 from __future__ import annotations
@@ -44,7 +45,7 @@ class ReadRefusedError(RefusedError):
 
 
 class Failure(NamedTuple):
-    """An error or an end-of-partition event, with the same methods as a librdkafka message."""
+    """An error or an end-of-partition event, with the same methods as librdkafka's `Message`."""
 
     partition_of: TopicPartition
     offset_of: int

@@ -14,7 +14,7 @@ from client.errors import ClientError
 
 
 class TemplateError(ClientError):
-    """Raised for a `--format` template that is invalid, or too ambiguous to parse input with."""
+    """Raised if a `--format` template is invalid, or is too ambiguous to be used for parsing input."""
 
 
 class Item(StrEnum):
@@ -36,14 +36,16 @@ TEXTS: Final = {Item.TOPIC, Item.KEY, Item.VALUE}
 SIZE_OF: Final = {Item.KEY_SIZE: Item.KEY, Item.VALUE_SIZE: Item.VALUE}
 
 _ALIASES: Final = {"s": "v", "S": "V", "d": "T"}
-"""Alternative field letters from kcat and rpk, each with the letter that it stands for."""
+"""Maps each alternative template letter from kcat and rpk to its standard letter. For example, `%s` means `%v`."""
 _KCATS_SIZE: Final = "R"
 """The letter in kcat's template field `%R`. That field prints the value's size as a four-byte integer."""
 
 TEXT_FORMS: Final = ("hex", "base64", "json")
 _ORDERS: Final[tuple[Literal["big", "little"], ...]] = ("big", "little")
 INTEGER_FORMS: Final = {f"{order}{bits}": (order, bits // 8) for order in _ORDERS for bits in (8, 16, 32, 64)}
-"""The binary number formats of a template field, such as `big32`. Each name maps to (byte order, size in bytes)."""
+"""The binary number formats, such as `big32`, that a template field can use. Each name maps to (byte order, size in
+bytes).
+"""
 ISO: Final = "iso"
 """The name of the human-readable timestamp format in a template."""
 
@@ -55,12 +57,14 @@ class Text(NamedTuple):
 class Field(NamedTuple):
     item: Item
     form: str = ""
-    """The field's encoding, such as `hex` or `big32`. Empty means raw bytes for text, and decimal for numbers."""
+    """The field's encoding, such as `hex` or `big32`. If this is empty, text appears as raw bytes, and numbers in
+    decimal.
+    """
 
 
 class Headers(NamedTuple):
     parts: tuple[Part, ...] | None
-    """The template for each header, or None for the default `name=value,name=value`."""
+    """The template that is applied to each record header, or None for the default format `name=value,name=value`."""
 
 
 Part: TypeAlias = Text | Field | Headers

@@ -1,4 +1,4 @@
-"""Reads text in any encoding that editors, Windows and spreadsheets use, and converts it to UTF-8."""
+"""Converts text input to UTF-8 from the encodings that are common in editors, in spreadsheets and on Windows."""
 
 from __future__ import annotations
 
@@ -38,8 +38,8 @@ class Stream(Source, Protocol):
 def as_utf8(stream: Stream, charset: str | None, *, is_text: bool) -> Source:
     """Returns a source that yields the stream's content in UTF-8. A byte order mark overrides `charset`.
 
-    With `is_text`, UTF-16 is detected even without a byte order mark, and a known binary file format raises
-    ClientError.
+    If `is_text` is set, the function also detects UTF-16 without a byte order mark, and raises ClientError for a known
+    binary file format.
     """
     # A plain line may be binary, and begin with the zero bytes of a UTF-32 mark.
     marks = (each for each in _MARKS if is_text or each[0][0])

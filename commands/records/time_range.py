@@ -14,8 +14,8 @@ from admin.records import LOG_APPEND_TIME
 from protocol.ids import TopicPartition
 
 LOOKAHEAD_BYTES: Final = 32 << 20
-"""How much data to read past the end of a time range in search of out-of-order records. All partitions share this
-amount.
+"""How much data to read past the end of a time range in search of out-of-order records. This amount is divided among
+the partitions, but each gets at least `PARTITION_BYTES_MIN`.
 """
 PARTITION_BYTES_MIN: Final = 1 << 20
 RECORD_OVERHEAD_BYTES: Final = 100
@@ -26,7 +26,7 @@ def lookahead_of(partition_count: int) -> int:
 
 
 class TimeStart:
-    """Skips each partition's records until the first record with a timestamp at or after `since_ms`.
+    """In each partition, skips all records before the first one whose timestamp is `since_ms` or later.
 
     Starting at the offset that the broker returns for that time is not enough. The offset may belong to a transaction
     marker, and the records after the marker may be older.

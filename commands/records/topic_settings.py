@@ -1,5 +1,5 @@
-"""Reads the settings of the topics that `produce` writes to. The user may lack the permission to read these settings,
-which is not an error.
+"""Reads the settings of the topics that `produce` writes to. It is not an error if the user lacks permission to read
+them.
 """
 
 from __future__ import annotations
@@ -25,7 +25,9 @@ class TopicSettings:
         self._settings: dict[str, Mapping[str, str]] = {}
 
     def get(self, topic: str) -> Mapping[str, str]:
-        """Returns a topic's size and retention settings, cached. The result is empty if they cannot be read."""
+        """Returns a topic's max.message.bytes and its retention settings. The result is cached, and is empty if the
+        settings cannot be read.
+        """
         if topic not in self._settings:
             self.refresh(topic)
         return self._settings[topic]

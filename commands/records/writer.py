@@ -17,11 +17,13 @@ from common.quantities import pluralize
 from protocol.errors import ErrorCode
 
 SLICE_S: Final = 0.2
-"""The longest time that one wait for deliveries may block inside librdkafka. Ctrl-C is not noticed during that time."""
+"""The maximum time that one call into librdkafka may block while it waits for deliveries. Ctrl-C is not noticed during
+that time.
+"""
 EXPLAIN_AFTER_WAITS: Final = 5
-"""How long an interrupted command waits for its queued records before it prints a message about the wait.
+"""How many waits for queued records pass before an interrupted command prints why it is still running.
 
-The unit is `SLICE_S` seconds.
+Each wait takes `SLICE_S` seconds.
 """
 ROOM_POLL_S: Final = 0.01
 RECORD_OVERHEAD_BYTES: Final = 10
@@ -86,8 +88,8 @@ class Writer:
     def wait_for_room(self, is_stopping: Callable[[], object]) -> None:
         """Waits until the producer's queue has room for more records, or until `is_stopping` returns true.
 
-        Call this whenever `window.is_full`. A record's delivery timeout already runs while the record is queued. So on
-        a slow link, records would time out if the queue kept growing.
+        Call this whenever `window.is_full`. Time in the queue counts toward a record's delivery timeout. So on a slow
+        link, records would time out if the queue kept growing.
         """
         with self._translate_errors():
             while self.window.is_full and not is_stopping():
@@ -108,15 +110,17 @@ class Writer:
             raise RecordRejectedError(escape(str(RefusedError(error.code(), text, "write", topic=topic))))
 
     def poll(self, timeout_s: float) -> None:
-        """Runs the delivery callbacks of finished records. Waits up to `timeout_s` if there are none yet."""
+        """Runs the delivery callbacks of finished records. If no record has finished yet, waits up to `timeout_s`, but
+        never longer than SLICE_S.
+        """
         with self._translate_errors():
             self._producer.poll(min(timeout_s, SLICE_S))
 
     def flush(self, *, is_stopping: bool = False) -> None:
         """Waits until every queued record is written or has failed. SIGINT or SIGTERM discards the remaining records.
 
-        Set `is_stopping` if the user has already interrupted the input. A long wait then prints why the command is
-        still running.
+        Set `is_stopping` if the user has already interrupted the input. If the wait is long, this method then prints
+        why the command is still running.
         """
         for each in (signal.SIGINT, signal.SIGTERM):
             if signal.getsignal(each) is not signal.SIG_IGN:
@@ -140,8 +144,9 @@ class Writer:
     def _translate_errors(self) -> Iterator[None]:
         """Turns librdkafka's exceptions into ClientError.
 
-        A user who may write to no topic at all gets CLUSTER_AUTHORIZATION_FAILED when the producer requests its id.
-        That error is misleading, so it is reported as a missing write permission on the topic.
+        If the user has no write permission on any topic, the request for a producer id fails with
+        CLUSTER_AUTHORIZATION_FAILED. That error is misleading, so it is reported as a missing write permission on the
+        topic.
         """
         errors = library()
         with as_client_errors():
@@ -164,8 +169,8 @@ class Writer:
         """Discards the queued records after an authentication failure, as Java's producer does. Otherwise librdkafka
         would retry them until they time out.
 
-        Nothing is discarded if this producer has already written a record. In that case its login has worked before,
-        and other brokers may still accept it.
+        Nothing is discarded if this producer has already written a record. In that case the producer has logged in
+        before, and other brokers may still accept its credentials.
         """
         if self._is_refused and not self._has_written:
             self._is_refused = False
@@ -192,7 +197,9 @@ class Writer:
             return error.args[0]
 
     def _enqueue(self, topic: str, record: ProducerRecord) -> Any:
-        """Passes a record to librdkafka, waiting while its queue is full. Returns why it was rejected, or None."""
+        """Passes a record to librdkafka, waiting while its queue is full. Returns the error if librdkafka rejects the
+        record, and otherwise None.
+        """
         while True:
             try:
                 self._producer.produce(

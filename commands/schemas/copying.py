@@ -1,8 +1,8 @@
 """Copies the schemas of one registry into another, with their ids and versions.
 
-Records name their schema by id, so an id must mean the same in both registries. `SchemaCopy` reads both registries
-completely and finds all conflicts before it writes. It plans only the differences, so an interrupted copy can be run
-again.
+Records name their schema by id, so an id must refer to the same schema in both registries. `SchemaCopy` reads both
+registries completely and finds all conflicts before it writes. It plans only the differences, so an interrupted copy
+can be run again.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from client.schemas.registry import AnnotatedVersion, Registry, context_prefix
 
 IMPORT: Final = "IMPORT"
 SUBJECTS_AT_ONCE: Final = 16
-"""The most subjects that a schema copy puts into IMPORT mode at the same time."""
+"""The maximum number of subjects that are in IMPORT mode at the same time while schemas are copied."""
 
 
 class VersionKey(NamedTuple):
@@ -84,8 +84,8 @@ class SchemaCopy:
         self.conflicts = [*self._version_conflicts(), *self._unusable_schemas(), *self._read_only_subjects()]
 
     def apply(self) -> None:
-        """Imports the planned schema versions into the destination registry, then applies the soft deletions and
-        settings. Raises ClientError if a request fails.
+        """Imports the planned schema versions into the destination registry. Then soft-deletes the versions that are
+        deleted in the source, and applies the settings. Raises ClientError if a request fails.
         """
         assert not self.conflicts
         registry = self._destination.registry
@@ -98,7 +98,7 @@ class SchemaCopy:
         registry.map_by_key(lambda scope: registry.set_settings(scope, self.settings[scope]), self.settings)
 
     def _batches(self) -> Iterator[dict[str, list[VersionKey]]]:
-        """Splits the schema versions to import into batches, each grouped by subject.
+        """Splits the planned imports into batches. Each batch maps subjects to their schema versions.
 
         No subject refers to another subject in the same batch.
         """

@@ -1,6 +1,6 @@
-"""Reads a schema from a file in any text encoding.
+"""Reads a schema from a file. The file may have any text encoding.
 
-The file may also hold a registry's JSON response, or the output of `barnabas schema show`.
+Instead of a plain schema, the file may hold a registry's JSON response, or the output of `barnabas schema show`.
 """
 
 from __future__ import annotations
@@ -64,7 +64,8 @@ def _text_of(file: str) -> str:
 def _unwrap_schema(text: str) -> Definition | None:
     """Returns the schema inside a registry response of the form `{"schema": "..."}`, or None for any other text.
 
-    A real schema cannot be mistaken for such a response, because a schema also has `type` or another schema keyword.
+    Text that is recognizably Avro, JSON Schema or Protobuf never counts as such a response, even if it has a `schema`
+    field.
     """
     try:
         return None if language_of(text) else msgspec.json.decode(text, type=Definition)

@@ -27,11 +27,12 @@ class CheckedImports(NamedTuple):
     definition: Definition | None
     """The schema's definition with its references, or None if an import is not registered yet."""
     reasons: list[str]
-    """The reasons why the imported files are incompatible with their subjects."""
+    """The reasons why imported files are incompatible with the earlier schema versions in their subjects."""
 
 
 def require_references(file: str, definition: Definition) -> None:
-    """Raises ClientError if a .proto file imports other files, but `definition` has no references to them.
+    """Raises ClientError if a .proto file imports other files, but `definition` lists no schema references for those
+    files.
 
     The registry would misleadingly report such a schema as incompatible.
     """

@@ -44,7 +44,7 @@ def usual_url(bootstrap: str) -> str | None:
     port. Otherwise returns None.
 
     The registry on the default port is assumed to belong to the node on the default port. A node on another port may
-    belong to another cluster, whose records this registry would decode with the wrong schemas.
+    belong to another cluster. This registry would have the wrong schemas for that cluster's records.
     """
     for host, port in parse_addresses(bootstrap):
         if host.lower() in LOCAL_HOSTS and port == DEFAULT_PORT:
@@ -77,9 +77,7 @@ def registry_of(options: argparse.Namespace, timeout_s: float = 30.0, *, is_dry_
 
 
 def _check_guess(registry: Registry, options: argparse.Namespace) -> None:
-    """Raises ClientError if `registry`, whose URL was only guessed from the default port, serves another Kafka
-    cluster.
-    """
+    """Raises ClientError if `registry` serves another Kafka cluster. Call this if the URL was only guessed."""
     try:
         theirs = registry.cluster_id()
         with client_of(options, Settings(contact_timeout_s=CHECK_S)) as client:
@@ -107,7 +105,7 @@ def with_remedy(error: ClientError) -> str:
 def open_registry(options: argparse.Namespace, *, is_dry_run: bool = False) -> Iterator[Registry]:
     """Yields a client for the command's Schema Registry.
 
-    Registry errors in the block are raised again with a hint on how to fix them.
+    A registry error in the `with` block is raised again as a ClientError, with a hint on how to fix the problem.
     """
     from client.schemas.errors import RegistryRefusedError, RegistryUnavailableError
 

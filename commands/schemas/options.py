@@ -45,7 +45,7 @@ def wants_key_encoding(options: argparse.Namespace) -> bool:
 
 
 def number(text: str) -> int:
-    """Parses a schema version or a schema id. An argparse type."""
+    """Parses a schema version or a schema id. For use as `type=` in argparse."""
     if not (text.isascii() and text.isdigit() and 0 < int(text[:11]) < 2**31):
         raise argparse.ArgumentTypeError(f"{text!r} is not a positive number")
     return int(text)

@@ -24,8 +24,8 @@ The other design rules:
 - The backup's URL and secret always change together. If copies of the cluster key disagree about them, the command
   takes the values from the running nodes (`rules/backups.py`).
 - A new or restored node gets its settings from the cluster, because settings in a saved key would go out of date.
-  Brokers report their settings to `join` through a private DescribeConfigs key. For a restore, they also store them in
-  each backup point (`config/cluster_settings.py`).
+  `join` reads the brokers' settings through a Barnabas-specific DescribeConfigs key. A restore reads the settings that
+  the brokers store in each backup point (`config/cluster_settings.py`).
 
 `node_settings.py` and `units.py` build a node's files; a changed default also needs a row in `default_changes.py`.
 `client_settings.py` builds a client's files, and `client_acls.py` its ACLs. `rules/host.py` has the states of a host.

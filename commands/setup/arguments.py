@@ -1,6 +1,6 @@
 """Defines the command-line arguments of the setup commands.
 
-`barnabas serve` imports this module too, so the module keeps its own imports few.
+`barnabas serve` imports this module too, so this module must import little.
 """
 
 from __future__ import annotations

@@ -46,8 +46,9 @@ def check_agreement(setup: NodeSetup, cluster: Membership, known: Sequence[Clust
     """Returns whether all other nodes are running, and use the same backup URL and secret as this host.
 
     Before it returns True, this function also finishes any interrupted move of the backup to a new URL. After a
-    complete move, each former URL has a "backup has moved" marker, and the current URL has none. So if the current URL
-    has a marker, the function writes markers to the former URLs, and then deletes the marker at the current URL.
+    complete move, each earlier backup URL has a "backup has moved" marker, and the current URL has none. So if the
+    current URL has a marker, the function writes markers to the earlier URLs, and then deletes the marker at the
+    current URL.
     """
     installation, key = setup.installation, setup.key
     others = [each for each in cluster.members.values() if each.id % NODE_IDS_APART != setup.node.id]

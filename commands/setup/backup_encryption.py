@@ -37,8 +37,8 @@ def apply_option(
 ) -> ClusterKey:
     """Applies --encrypt-backup: adds a backup encryption secret to the cluster key, and returns the new key.
 
-    The secret is random, unless the user has supplied one (`given`). Returns `key` unchanged without the option, or if
-    the backup is already encrypted.
+    The secret is random, unless the user has supplied one (`given`). `key` is returned unchanged if the option is not
+    given, or if the backup is already encrypted.
     """
     if not options.encrypt_backup:
         return key
@@ -93,7 +93,9 @@ def check_change(setup: NodeSetup, old_key: ClusterKey) -> None:
 
 
 def describe_encryption(installation: Installation, key: ClusterKey) -> list[str]:
-    """Returns the lines of the command's summary that say whether the backup and tiered segments are encrypted."""
+    """Returns lines about encryption for the command's summary. They say that the backup is encrypted, and whether
+    tiered segments are encrypted too. The list is empty for an unencrypted backup.
+    """
     if key.backup_secret is None:
         return []
     lines = ["Backup    It is encrypted. Its secret is in the key, and nobody can restore it without that."]

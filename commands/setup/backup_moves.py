@@ -10,9 +10,9 @@ by a restore into a fork (a separate copy of the cluster).
 A marker is normally encrypted with the old backup's secret. The command may lack that secret, for example after the
 cluster was restored from an earlier backup. The command then writes the marker unencrypted.
 
-Without the secret, the command cannot read the backup at the old URL. That backup might belong to another cluster by
-now. So an unencrypted marker has this cluster's id on a second line, and a cluster with a different id ignores the
-marker.
+Without the secret, the command cannot check which cluster owns the backup at the old URL. That backup might belong to
+another cluster by now. So an unencrypted marker has this cluster's id on a second line, and a cluster with a different
+id ignores the marker.
 """
 
 from __future__ import annotations
@@ -35,8 +35,8 @@ from storage.backup.envelope import read_secret_id
 from storage.remote.errors import ObjectNotFoundError
 
 MOVES_MAX: Final = 16
-"""The most backup moves to follow. If a backup has moved several times, each "backup has moved" marker leads to a store
-with the next marker.
+"""The maximum number of backup moves to follow. If a backup has moved several times, each "backup has moved" marker
+leads to a store with the next marker.
 """
 
 
@@ -67,7 +67,7 @@ def read_store_state(installation: Installation, key: ClusterKey, known: Sequenc
 
 
 def follow_markers(installation: Installation, key: ClusterKey, known: Sequence[ClusterKey]) -> Iterator[ClusterKey]:
-    """Yields a cluster key for each URL that the backup has moved to, in order, starting from the backup of `key`.
+    """Follows a backup's moves from the URL in `key`, and yields a `ClusterKey` for each new URL.
 
     Each former backup has a marker that names the next URL. The iteration ends at a missing or unreadable marker. If a
     cluster key in `known` has one of these URLs, that key supplies the secret and credentials for that URL.
@@ -90,7 +90,7 @@ def check_not_moved(installation: Installation, key: ClusterKey, known: Sequence
 
 
 def list_left_backups(installation: Installation, key: ClusterKey, known: Sequence[ClusterKey]) -> list[ClusterKey]:
-    """Returns the cluster's former backups, each as a cluster key with that backup's URL.
+    """Returns the cluster's former backups. Each is represented by a `ClusterKey` with that backup's URL.
 
     The search starts at the backup URLs in `key` and `known`, and follows any "backup has moved" markers from there.
     The current backup, whose URL is in `key`, is left out.

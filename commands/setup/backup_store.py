@@ -34,7 +34,7 @@ from storage.remote.object_store import ObjectStore
 
 
 def apply_backup_options(key: ClusterKey, options: argparse.Namespace) -> ClusterKey:
-    """Returns the cluster key with the backup URL and credentials from the command line or the environment."""
+    """Returns the cluster key, updated with any backup URL and credentials from the command line or the environment."""
     given: str | None = getattr(options, "backup", None)
     url = given or key.backup_url
     if url is None:
@@ -61,7 +61,7 @@ def apply_backup_options(key: ClusterKey, options: argparse.Namespace) -> Cluste
 def _check_names(file: Path, variables: dict[str, str], prefix: str | None) -> None:
     """Checks the variable names in a file with object store credentials.
 
-    Warns if no name begins with `prefix`, and raises SetupError if the file has only one of the two AWS key variables.
+    Warns if no name begins with `prefix`. Raises SetupError if the file has only one of the two AWS key variables.
     Without this check, the object store's client would ignore a misspelt name, and silently fall back to the machine's
     cloud role.
     """
@@ -80,7 +80,7 @@ def _parse(url: str) -> StoreLocation:
 
 
 def find_folder(key: ClusterKey) -> Path | None:
-    """Returns the folder of a `file://` backup, or None if the key has no backup or the backup is in a cloud bucket."""
+    """Returns the folder of a `file://` backup, or None if no backup is configured or it is in a cloud bucket."""
     location = _parse(key.backup_url) if key.backup_url else None
     return Path(location.bucket) if location is not None and location.scheme == "file" else None
 
@@ -93,7 +93,7 @@ def open_backup(installation: Installation, key: ClusterKey) -> Iterator[ObjectS
 
 @contextmanager
 def open_raw_store(installation: Installation, key: ClusterKey) -> Iterator[ObjectStore]:
-    """Opens the backup's object store without encryption, and turns its errors into SetupError.
+    """Opens the backup's object store without the encryption layer, and turns the store's errors into SetupError.
 
     The store is opened with the node's environment variables, not with those of the user who runs the command.
     Otherwise a check could pass with the user's credentials, although the node's credentials do not work.
@@ -125,7 +125,7 @@ def _describe_secret_error(key: ClusterKey, error: BackupSecretError) -> str:
 
 
 def find_secret_problem(installation: Installation, key: ClusterKey) -> str | None:
-    """Returns an error message if the key's backup secret does not match the stored backup, and otherwise None.
+    """Returns an error message if the cluster key's backup secret does not match the stored backup, or else None.
 
     Raises SetupError if the store cannot be read.
     """
@@ -167,7 +167,7 @@ def _set_environment(variables: dict[str, str]) -> None:
 def read_latest_point(installation: Installation, key: ClusterKey) -> PointHeader | None:
     """Returns the header of the newest backup point, or None if the backup has no points yet.
 
-    Raises SetupError if the store cannot be read, or has the backup of another cluster.
+    Raises SetupError if the store cannot be read, or if it holds the backup of another cluster.
     """
     with open_backup(installation, key) as store:
         check_secret(store)

@@ -81,9 +81,9 @@ class SettingsPlanner:
     def plan_new_member(self, reported: Mapping[int, ClusterSettings]) -> ClusterSettings:
         """Returns the keys to set in the server.properties of a node that is new to the cluster.
 
-        `reported` has each node's settings, by node id. They come from the running nodes or from the backup. The new
-        node takes over these settings, and `--settings` is applied on top. If `reported` is empty, the node starts from
-        its own file or from the generated defaults.
+        `reported` has each node's settings, by node id. These settings come from the running nodes or from the backup.
+        The new node adopts them, and `--settings` is applied on top. If `reported` is empty, the node starts from its
+        existing server.properties or from the generated defaults.
         """
         nodes = self._compare(reported)
         if not nodes:
@@ -98,8 +98,8 @@ class SettingsPlanner:
     def plan_rejoin(self, reported: Mapping[int, ClusterSettings]) -> ClusterSettings:
         """Returns the keys to set in the server.properties of a node that rejoins its cluster.
 
-        `reported` has the other nodes' settings, by node id. If the other nodes disagree about a setting, the command
-        only warns. It must not fail, because the cluster may be unavailable until this node is back.
+        `reported` has the other nodes' settings, by node id. If the other nodes disagree about a setting, this method
+        only warns. The rejoin must not fail, because the cluster may be unavailable until this node is back.
         """
         if self._present:
             return self._keep_file(reported)
@@ -156,7 +156,9 @@ class SettingsPlanner:
         return {name: after.get(name) for name in (*changed, *given)}, after
 
     def _select_given(self, settings: ClusterSettings) -> tuple[dict[str, str], list[str]]:
-        """Returns the entries of the `--settings` file to apply on top of `settings`, and warnings for the user."""
+        """Selects the entries of the `--settings` file to apply on top of `settings`. Returns (entries, warnings for
+        the user).
+        """
         given, file, warnings = dict(self._given), self._given_file, []
         if overriding := security.find_overriding_keys(settings, given):
             names = ", ".join(overriding)

@@ -1,8 +1,8 @@
 """The cluster's certificate authority (CA), and the certificates that it issues.
 
 All these certificates are valid for a hundred years. Every node has the CA's private key, so anyone who steals a node's
-files can issue new certificates. A shorter validity would therefore add no security, and would make an unattended
-cluster fail.
+files can issue new certificates. A shorter validity would therefore add no security. It would only make an unattended
+cluster fail when the certificates expire.
 """
 
 from __future__ import annotations
@@ -60,8 +60,8 @@ class Authority(NamedTuple):
         return encode_key(key) + certificate.decode()
 
     def has_issued(self, store: bytes, host: str | None = None) -> bool:
-        """Whether this CA issued the certificate in the PEM key store. If `host` is given, the certificate must also
-        name it.
+        """Whether this CA issued the certificate in the PEM key store. If `host` is given, the certificate must also be
+        issued for that host.
         """
         with suppress(ValueError, TypeError, InvalidSignature, x509.ExtensionNotFound):
             certificate = x509.load_pem_x509_certificates(store)[0]
@@ -114,7 +114,7 @@ def _begin_certificate(
 ) -> x509.CertificateBuilder:
     """Returns a certificate builder with the validity period and the standard extensions already set.
 
-    Strict verifiers, such as Python 3.13, require these extensions.
+    Strict TLS implementations, such as the one in Python 3.13, require these extensions.
     """
     is_authority = key is issuer_key
     usage = x509.KeyUsage(

@@ -53,7 +53,7 @@ class RequestedAccess(NamedTuple):
     False if that prefix is already in use.
     """
     updates_folder: bool = False
-    """Whether `--update-settings` is updating a client's settings folder that an older release has written.
+    """Whether `--update-settings` is updating client settings that were written by an older release.
 
     Older releases gave a client no ACL for its dead letter topics, so the update may add that ACL.
     """
@@ -62,8 +62,8 @@ class RequestedAccess(NamedTuple):
 def choose_rules(name: str, present: Set[Rule], requested: RequestedAccess, *, is_new: bool) -> set[Rule]:
     """Returns the complete set of ACL rules that an application's user should have.
 
-    An existing user keeps its `present` rules, and gains only what is `requested`. The default rules are not added
-    again, because the administrator may have removed them on purpose.
+    An existing user keeps its `present` rules, and gains only what is `requested`. The user does not get a new user's
+    default rules again, because the administrator may have removed them on purpose.
     """
     rules = {*present, *requested.copied}
     gets_own_prefix = is_new and not requested.copied
@@ -90,7 +90,7 @@ def choose_rules(name: str, present: Set[Rule], requested: RequestedAccess, *, i
 
 
 def find_schema_denials(acls: Mapping[Pattern, Iterable[Entry]], name: str, rules: Set[Rule]) -> dict[str, set[Rule]]:
-    """Returns the deny ACLs that keep the user `name` from registering schemas.
+    """Returns the deny ACLs that forbid the user `name` to register schemas.
 
     The result has up to two keys: `name` for the user's own ACLs, and `*` for the ACLs that apply to all users. A key
     without deny ACLs is left out.

@@ -1,4 +1,4 @@
-"""Reads and writes the folder with an application's Kafka client settings, which `barnabas client` creates."""
+"""Reads and writes the folder in which `barnabas client` stores an application's Kafka client settings."""
 
 from __future__ import annotations
 
@@ -45,7 +45,8 @@ def describe_access(cluster: Membership, cluster_id: str, ca: str) -> ClusterAcc
 
 
 def read_client_ca(installation: Installation) -> str:
-    """Returns the PEM certificates that clients must trust: the cluster's CA and the client listener's trust store."""
+    """Returns the PEM certificates that clients must trust: the cluster's CA certificate, and the certificates in the
+    client listener's trust store."""
     properties = load_config(installation).listener_properties(CLIENTS)
     try:
         trusted = trusted_certificates(properties, lambda file: read_file(str(installation.folder / file)))
@@ -67,7 +68,7 @@ def read_version(folder: Path) -> int:
 def read_password(folder: Path, access: ClusterAccess, user: str) -> str | None:
     """Returns the password that an earlier run saved in a client's folder, or None.
 
-    Raises SetupError if the folder has unrelated files, or belongs to another user or cluster.
+    Raises SetupError if the folder has unrelated files, or belongs to another Kafka user or cluster.
     """
     check_writable(folder)
     if not (folder / LOGIN_FILE).exists():

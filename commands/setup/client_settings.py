@@ -44,7 +44,7 @@ _JAVA: Final = {
 _FETCH_LIMIT: Final = {"fetch.max.bytes": str(3 << 20)}
 """The fetch.max.bytes for consumers.
 
-With this limit, responses from three brokers can cross a 10 Mbit/s link within the request timeout.
+With this limit, a consumer on a 10 Mbit/s link can receive responses from three brokers within the request timeout.
 
 The limit has to be in the client's settings. A broker cannot make its responses smaller by itself, because it cannot
 detect a slow link behind a proxy.
@@ -86,7 +86,7 @@ class ClientFile(NamedTuple):
     defaults: Mapping[str, Any] = {}
     """Recommended settings, which the user may change or remove."""
     since_version: int = 1
-    """The lowest version of a client's settings folder (`client_files.VERSION`) that includes this file."""
+    """The `client_files.VERSION` in which this file was added to a client's settings folder."""
 
 
 def build_client_files(
@@ -168,7 +168,7 @@ def _build_librdkafka_files(
 def _select_for_kcat(settings: Mapping[str, str]) -> dict[str, str]:
     """Returns the librdkafka settings for kcat: `settings` without socket.connection.setup.timeout.ms.
 
-    kcat's image has librdkafka 1.8.2, which rejects that setting.
+    kcat's container image has librdkafka 1.8.2, which rejects that setting.
     """
     return {key: value for key, value in settings.items() if key != "socket.connection.setup.timeout.ms"}
 

@@ -51,7 +51,7 @@ class ClusterKey(msgspec.Struct, frozen=True, kw_only=True):
     serial: int = 1
     """The serial number of the cluster key's certificate authority (CA), starting at 1.
 
-    `replace-key` increments it, so that hosts can reject a leaked older key.
+    `replace-key` increments the number, so that hosts can reject an older cluster key that has leaked.
     """
     ca_certificate: bytes
     ca_private_key: bytes
@@ -66,13 +66,13 @@ class ClusterKey(msgspec.Struct, frozen=True, kw_only=True):
     `replace-key` replaces the CA.
     """
     watch_variables: dict[str, str] = {}
-    """The environment variables that configure the alert receivers, such as a webhook, for `doctor --watch` on all
-    hosts.
+    """The environment variables that tell `doctor --watch` where to send alerts, such as to a webhook. They apply to
+    all hosts.
     """
     settings_revision: int = 0
     """A single revision number for the whole cluster key: the highest value in `revisions`.
 
-    Releases up to 0.6.0 do not know `revisions`. They increment this number for each change instead.
+    Releases up to 0.6.0 do not know `revisions`. Those releases simply increment this number for each change.
     """
     revisions: dict[str, int] = {}
     """For each part of the cluster key, such as the CA or the backup, a number that grows whenever that part changes.
@@ -180,8 +180,8 @@ def renew_revisions(key: ClusterKey, *parts: str) -> ClusterKey:
     """Returns a copy of the cluster key in which each of `parts` has a new revision number.
 
     A part is, for example, the CA or the backup. A revision is the current time in milliseconds, so changes made
-    independently on different hosts can be ordered. If the clock is behind the key's highest revision, that revision
-    plus one is used instead.
+    independently on different hosts can be ordered. If the key already has a revision later than the current time, the
+    new revision is the key's highest revision plus one.
     """
     return key.with_revisions(dict.fromkeys(parts, max(key.settings_revision + 1, time.time_ns() // 1_000_000)))
 

@@ -1,4 +1,4 @@
-"""Lists the defaults that have changed since 0.4.0 in generated configuration files.
+"""Lists the changes to the defaults of generated configuration files since release 0.4.0.
 
 The module also decides which of these changes to apply to an existing file. The functions do no I/O.
 
@@ -61,16 +61,17 @@ records how many of these changes were already processed for that file.
 
 
 class Upgrade(NamedTuple):
-    """The keys of one generated file that `DEFAULT_CHANGES` affects, grouped by what an upgrade does with them."""
+    """The plan for upgrading one generated file. It groups the settings from `DEFAULT_CHANGES` by what the upgrade does
+    with them."""
 
     due: dict[str, DefaultChange]
-    """The keys that still have a former default value. The upgrade sets them to the current default."""
+    """The settings that still have their former default value. The upgrade sets them to the current default."""
     edited: dict[str, DefaultChange]
-    """The keys that have a new default, but that the user has edited. The upgrade keeps the user's values."""
+    """The user-edited settings whose default has changed. The upgrade keeps the user's values."""
     excluded: set[str]
-    """The keys whose new default applies only to new files.
+    """The settings whose new default applies only to new files.
 
-    If the existing file lacks such a key, no command adds it.
+    If the existing file lacks such a setting, no command adds it.
     """
 
 

@@ -33,7 +33,8 @@ def read_lines(file: Path) -> list[str]:
 
 
 def read_variables(file: Path, *, is_for_systemd: bool = False) -> dict[str, str]:
-    """Reads a file of NAME=VALUE lines. With `is_for_systemd`, lines with `export` are ignored, as systemd does.
+    """Reads a file of NAME=VALUE lines. With `is_for_systemd`, lines that begin with `export` are ignored, because
+    systemd ignores them.
 
     Raises SetupError for a malformed line. The message does not quote the line, because the file has secrets.
     """
@@ -52,8 +53,8 @@ def read_credentials(file: Path) -> dict[str, str]:
 
     A comment may follow a value, although systemd's environment files do not allow that.
 
-    Raises ClientError if the file cannot be read, and SetupError if a line looks mistyped. An undetected typo would
-    only make the store report invalid credentials, with no hint of the cause.
+    Raises ClientError if the file cannot be read, and SetupError if a line looks mistyped. If a typo went undetected,
+    the store would report invalid credentials, with no hint of the cause.
     """
     variables: dict[str, str] = {}
     for number, line in read_entries(file):
@@ -90,7 +91,8 @@ def _parse_credential(line: str) -> tuple[str, str]:
 
 
 def find_misread_lines(file: Path, *, is_for_systemd: bool) -> list[str]:
-    """Returns a warning for each line of an environment file that the service would not read as the user expects.
+    """Returns a warning for each line that the service would not read as the user expects. `file` is an environment
+    file.
 
     For example, a trailing `# comment` becomes part of the value.
     """
@@ -126,8 +128,8 @@ def set_variables(text: str, changes: Mapping[str, str | None]) -> str:
 
 
 def _quote(value: str) -> str:
-    """Quotes a variable's value only if necessary, because `docker run --env-file` treats quotes as part of the
-    value.
+    """Quotes a variable's value if necessary. Needless quotes are avoided, because `docker run --env-file` treats
+    quotes as part of the value.
     """
     if re.fullmatch(r"[A-Za-z0-9_.,:/+=\[\]-]*", value):
         return value

@@ -26,10 +26,10 @@ _SHOWN_KEYS: Final = re.compile(
 )
 """Matches keys whose values are safe to print when a setup command shows its planned file changes.
 
-Two cases do not use this pattern:
+The pattern is not consulted in two cases:
 
-- A known broker setting has its value printed unless the setting is marked as secret.
-- Any other key in a systemd unit always has its value printed.
+- The value of a known broker setting is printed unless the setting is marked as secret.
+- In a systemd unit, the values of all remaining keys are printed.
 """
 _ADVICE: Final = "Keep this line. You may edit the others: commands change only the keys in their plan."
 
@@ -97,8 +97,9 @@ def plan_settings(
 ) -> list[FileChange]:
     """Plans the changes to one generated settings file. A missing file is created.
 
-    `before` has the settings that would be generated for the host's old state, and `after` those for its new state.
-    Only the keys that differ between them are written to an existing file. This keeps the user's edits to other keys.
+    `before` has the settings that would be generated for the host's old state, and `after` has the settings for its new
+    state. Only the keys that differ between `before` and `after` are written to an existing file. This keeps the user's
+    edits to other keys.
 
     `overrides` are always written, and a value of None removes the key. With `is_upgrade`, the file also gets the
     default values that have changed since it was written.
@@ -128,7 +129,7 @@ def plan_settings(
 
 
 def edit_settings(file: Path, changes: Mapping[str, Any]) -> str:
-    """Returns the text that a settings file would have with the keys in `changes` applied. Does not write the file."""
+    """Returns the text that a settings file would have after applying `changes`. Does not write the file."""
     text = read_text(file)
     return _FORMATS[file.suffix].edit(text, changes) if changes else text
 
@@ -136,8 +137,8 @@ def edit_settings(file: Path, changes: Mapping[str, Any]) -> str:
 def encode_settings(file: Path, text: str) -> bytes:
     """Encodes a settings file's new text in UTF-8, unless the existing file is a properties file in Latin-1.
 
-    Such a file stays in Latin-1. Apache Kafka reads Latin-1, so changing the file's encoding would change the values of
-    other keys.
+    Such a file stays in Latin-1. Apache Kafka reads Latin-1, so changing the file's encoding would change the non-ASCII
+    values that are already in the file.
     """
     is_latin_1 = file.suffix == ".properties" and read_text(file) == file.read_bytes().decode("latin-1")
     return text.encode("latin-1" if is_latin_1 else "utf-8")

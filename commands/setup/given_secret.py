@@ -1,7 +1,7 @@
 """Finds a backup secret that the user has supplied, for example in an environment variable or a settings file.
 
-The secret normally comes from the cluster key file (`cluster_key.py`), which this module does not search. If the user
-supplies a secret, a command must either use that secret or fail.
+The secret normally comes from the cluster key file (`cluster_key.py`), which this module does not search. A command
+must never ignore a secret that the user has supplied: if it cannot use the secret, it must fail.
 """
 
 from __future__ import annotations
@@ -32,8 +32,8 @@ def find_given_secret(
 ) -> GivenSecret | None:
     """Returns the backup secret from the environment or a settings file. Returns None if no secret is given.
 
-    `known` has all cluster keys on this host, and `key` is the current one. Raises SetupError for an invalid secret, or
-    if two different secrets are given.
+    `known` lists all cluster keys on this host, and `key` is the current one. Raises SetupError for an invalid secret,
+    or if two different secrets are given.
     """
     found = list(_find_in(os.environ, "the environment"))
     if options.given_settings:

@@ -1,8 +1,8 @@
-"""`barnabas cluster grow`: gives a cluster three voters and three replicas of everything, while clients run.
+"""`barnabas cluster grow`: gives a running cluster three voters and three replicas of everything.
 
-Each step compares the cluster with the goal, so an interrupted command resumes when it is run again. The first node has
-to restart once, because the default replication factors cannot be changed at runtime. The restart waits until the other
-nodes can take over.
+Each step compares the cluster with the goal, so an interrupted command resumes when it is run again. The cluster's
+original node has to restart once, because the default replication factors cannot be changed at runtime. The restart
+waits until the other nodes can take over.
 """
 
 from __future__ import annotations
@@ -71,7 +71,7 @@ def _find_local_node(plan: Plan, folder: str | None, cluster_id: str) -> NodeSet
 
     - This machine has no node.
     - The node belongs to another cluster.
-    - The user may not read the node's cluster key.
+    - The user has no permission to read the node's cluster key file.
     """
     installation = Installation(folder)
     if not os.access(installation.key, os.R_OK) or not installation.is_set_up:

@@ -1,10 +1,10 @@
-"""The steps of `barnabas cluster grow` that add replicas, and raise min.insync.replicas.
+"""The steps of `barnabas cluster grow` that add replicas and raise min.insync.replicas.
 
-A topic can have one replica and min.insync.replicas=2, for example after a restore. It still accepts writes, because a
-partition never needs more in-sync replicas than it has replicas. But as soon as replicas are added, it needs two in
-sync. It would then reject writes until a new replica has copied the log. So the command lowers the topic's
-min.insync.replicas during the copy. It saves the original value in a file. If the command is interrupted, the next run
-restores the value from there.
+A topic can have one replica and min.insync.replicas=2, for example after a restore. Such a topic still accepts writes,
+because a partition never needs more in-sync replicas than it has replicas. But as soon as replicas are added, a
+partition needs two in sync. It would then reject writes until a new replica has copied the log. So the command lowers
+the topic's min.insync.replicas during the copy. The original value is saved in a file, so that the next run can restore
+it after an interruption.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ from protocol.internal_topics import INTERNAL_TOPICS
 
 _OF_TOPIC: Final = 1
 BATCH_PARTITIONS: Final = 1000
-"""The most partitions reassigned in one request. A controller rejects a request that changes more than 10,000."""
+"""The maximum number of partitions in one reassignment request. A controller accepts at most 10,000."""
 
 
 class ReplicaGrowth:
@@ -147,7 +147,7 @@ class ReplicaGrowth:
         self._set_minimums({name: MIN_IN_SYNC for name in self.find_low_minimums() if name in INTERNAL_TOPICS})
 
     def _read_lowered(self) -> dict[str, int | None]:
-        """Returns the original min.insync.replicas of each topic for which `grow` has temporarily lowered it.
+        """Returns the original min.insync.replicas of each topic whose value `grow` has temporarily lowered.
 
         None means that the topic had no value of its own.
         """

@@ -120,7 +120,9 @@ def check_reachable(node_id: int, address: Address) -> None:
 
 
 def check_service_access(user_id: int, data: Path) -> None:
-    """Checks that the service user, who may not exist yet, can run Barnabas and enter the data directory."""
+    """Checks that the service's user account can run Barnabas and enter the data directory. The account need not exist
+    yet.
+    """
     if not succeeds_as(user_id, [*UNIT_PROGRAM, "--version"]):
         raise SetupError(
             f"the user {SERVICE_USER} cannot run {UNIT_PROGRAM[0]}, as happens with an installation in a home folder. "
@@ -132,7 +134,9 @@ def check_service_access(user_id: int, data: Path) -> None:
 
 
 def list_contents(folder: Path) -> list[str]:
-    """Returns the names of a folder's entries, except the file system's own, such as `lost+found`."""
+    """Returns the names of a folder's entries. Entries that the file system creates, such as `lost+found`, are left
+    out.
+    """
     return sorted({each.name for each in folder.iterdir()} - {"lost+found", ".snapshot", ".zfs"})
 
 
@@ -175,7 +179,11 @@ def read_stored_settings(node: NodeSpec) -> Mapping[str, str] | None:
 
 
 def check_empty(data: Path) -> None:
-    """Raises SetupError unless the directory is safe to format: writable, without data, and not on a missing mount."""
+    """Raises SetupError unless the directory is safe to format.
+
+    The directory must be writable and contain no data. If it belongs on a disk listed in /etc/fstab, that disk must be
+    mounted.
+    """
     check_writable(data)
     try:
         check_new(DiskFiles(), [str(data)], [])

@@ -37,7 +37,7 @@ class HostKeys:
         """Reads the cluster keys stored on the host, and the key in `given_file` (`--key`).
 
         Raises SetupError if there is no key, or if a key belongs to another cluster. Also raises SetupError if the key
-        in `given_file` has an older CA than the host, except during a restore (`is_restore`).
+        in `given_file` has an older CA than the host's own key, except during a restore (`is_restore`).
         """
         settings = read_settings(installation.server_settings) if installation.is_set_up else {}
         applied, stored = installation.read_applied_key(), installation.read_key()
@@ -55,7 +55,7 @@ class HostKeys:
         self._installation = installation
         self._is_unproven = given is None and applied is None
         self.installed = installed = _find_installed(stored, applied, settings, self._read_secret)
-        """The cluster key that matches the host's generated files as they are now, or None."""
+        """The cluster key that matches the host's current configuration files, or None if the host stores no key."""
         self.own = installed
         """The cluster key that the host would use if `--key` were not given.
 
@@ -117,7 +117,8 @@ def _find_installed(
     is based on `applied`, or on `stored` if `applied` is None.
 
     The result always has the backup URL from `settings`. If neither key has that URL, the backup secret comes from
-    `read_secret`, which reads node.env. This happens, for example, after the user has edited server.properties.
+    `read_secret`, which reads node.env. The URL can differ from both keys if, for example, the user has edited
+    server.properties.
     """
     key = applied or stored
     if key is None or not settings:
@@ -147,9 +148,9 @@ def _find_installed(
 def _remove_later_variables(key: ClusterKey) -> ClusterKey:
     """Returns `key` without any backup credentials or alert receivers that were set by a release newer than 0.6.0.
 
-    Call this if release 0.6.0 or older has generated the host's configuration files. The files then cannot contain such
-    values. But the key can contain them, if the user has copied it from another host. Removing the values makes the key
-    match the files.
+    Call this if release 0.6.0 or older has generated the host's configuration files. Those files cannot contain values
+    from a newer release. But the key can contain such values, if the user has copied the key from another host.
+    Removing the values makes the key match the files.
     """
     later = {part for part, revision in key.revisions.items() if revision >= FIRST_TIME_REVISION}
     if CREDENTIALS in later:

@@ -239,10 +239,10 @@ def _wait_for_replicas(setup: NodeSetup) -> None:
 
 
 def _set_users(setup: NodeSetup) -> None:
-    """Sets the passwords of the built-in users, which are derived from the cluster key.
+    """Gives the built-in users their passwords. The passwords are derived from the cluster key.
 
-    If an earlier run has set the passwords, this function only checks that they still work. If one does not, the
-    function warns but does not reset it, because somebody may have changed it after a leak.
+    If an earlier run has set the passwords, this function only checks that they still work. A password that fails
+    causes a warning but is not reset, because somebody may have changed it after a leak.
     """
     installation, key = setup.installation, setup.key
     address, ca = Address(setup.node.host, setup.node.ports.clients), read_client_ca(installation)

@@ -23,7 +23,7 @@ SERVICE_USER: Final = "barnabas"
 
 PRIVATE: Final = 0o600
 FOR_SERVICE: Final = 0o640
-"""The mode of files that the service user can read through its group, but cannot change."""
+"""The file mode that lets the service user read a file as a member of the file's group, but not change the file."""
 PUBLIC: Final = 0o644
 
 
@@ -40,7 +40,7 @@ class Installation:
         self.default_data = SYSTEM_DATA if self.is_system else self.folder / "data"
         self.key = self.folder / "cluster.key"
         self.applied_key = self.folder / ".applied.key"
-        """The path of a hidden copy of the cluster key. The node's files were generated from that key.
+        """The path of a hidden copy of the cluster key from which the node's files were generated.
 
         Releases up to 0.6.0 do not update this copy.
         """
@@ -57,18 +57,19 @@ class Installation:
         self.founding_key = self.folder / ".founding.key"
         """The path where `init` keeps a new cluster's key until the node's data directory is formatted.
 
-        `init` formats a disk for a new cluster only while this file exists.
+        `init` formats a data directory for a new cluster only while this file exists.
         """
         self.next_key = self.folder / ".next.key"
         self.restore_marker = self.folder / ".restoring"
         self.restart_marker = self.folder / ".restart-needed"
         self.key_notice = self.folder / ".key-unsaved"
-        """The path of a file with the reminder to save the changed cluster key.
+        """The path of a file that holds a reminder for the user to save a changed cluster key.
 
-        The file stays until the command succeeds, so that the reminder is printed again after an interruption.
+        The file stays until the setup command succeeds, so that the reminder is printed again after an interruption.
         """
         self.users_marker = self.folder / ".users-needed"
-        """The path of a marker file that exists until the built-in users' passwords are set from the cluster key."""
+        """The path of a marker file that exists until the built-in users' passwords have been set. These passwords are
+        derived from the cluster key."""
         self._lock: int | None = None
 
     @property
@@ -106,7 +107,8 @@ class Installation:
         return key if self.trusts(key) else self.read_applied_key() or key
 
     def trusts(self, key: ClusterKey) -> bool:
-        """Whether the node's ca.pem contains the key's CA certificate. The file may have other certificates too."""
+        """Whether the node's ca.pem contains the CA certificate from the cluster key `key`. The file may have other
+        certificates too."""
         return self.ca.exists() and base64.b64encode(key.ca_certificate) in b"".join(self.ca.read_bytes().split())
 
     def find_foreign_files(self) -> list[Path]:
@@ -149,7 +151,7 @@ class Installation:
         """Returns the system user that runs the node.
 
         Returns None if that user does not exist yet. Also returns None for a node set up with `--dir`, which runs as
-        the caller.
+        the user who starts it.
         """
         try:
             return pwd.getpwnam(SERVICE_USER) if self.is_system else None
@@ -165,7 +167,8 @@ class Installation:
 
 
 def lock_folder(folder: Path) -> int:
-    """Locks a folder exclusively, and returns the descriptor that holds the lock. Raises SetupError if it is locked."""
+    """Locks a folder exclusively, and returns the descriptor that holds the lock. Raises SetupError if the folder is
+    already locked."""
     descriptor = os.open(folder, os.O_RDONLY)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)

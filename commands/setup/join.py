@@ -1,7 +1,8 @@
 """`barnabas join`: adds a node, rebuilds a node that has lost its data, or replaces a dead node.
 
 The command formats a disk only after the running cluster has responded. The node becomes a voter only once it has
-caught up. Auto-join stays off, so that a replaced machine that comes back cannot make itself a voter again.
+caught up. Automatic joining of the quorum stays off. Otherwise a replaced machine could come back and make itself a
+voter again.
 """
 
 from __future__ import annotations
@@ -144,7 +145,8 @@ def _update_key(
 ) -> tuple[ClusterKey, bool]:
     """Brings the cluster key up to date with the running cluster.
 
-    The key contains the nodes' addresses and the backup's location. Both may have changed since the user saved the key.
+    The key contains the nodes' addresses and the backup's location. The addresses and the location may have changed
+    since the user saved the key.
 
     Returns the updated key, and whether the user must save a new copy of the key.
     """

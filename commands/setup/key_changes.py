@@ -29,10 +29,11 @@ def plan_key_file(file: Path, key: ClusterKey, present: ClusterKey | None) -> li
 def plan_key_files(
     installation: Installation, key: ClusterKey, installed: ClusterKey | None
 ) -> tuple[list[FileChange], list[FileChange]]:
-    """Plans to write the cluster key. Returns two lists of file changes.
+    """Plans the writing of the cluster key's files. Returns two lists of file changes.
 
-    Apply the first list before the host's configuration files are generated from the key. It writes cluster.key. Apply
-    the second list afterwards. It writes a hidden copy of the key, as a record that the configuration files match it.
+    The first list writes cluster.key. Apply this list before the host's configuration files are generated from the key,
+    and apply the second list afterwards. The second list writes a hidden copy of the key, to record that the
+    configuration files match the key.
 
     If the command is interrupted between the two lists, cluster.key and the hidden copy differ. The next run sees this,
     and finishes the work.
@@ -74,9 +75,9 @@ def choose_node_variables(
 def find_unapplied_variables(installation: Installation, old: ClusterKey, key: ClusterKey) -> list[str]:
     """Returns warnings about variables of the cluster key `key` that are missing or different in node.env or watch.env.
 
-    Use this if the host has no record of the key from which those files were generated. A difference then has two
-    possible causes: the user has edited the variable, or has replaced cluster.key. The command cannot tell which value
-    the user wants, so it only warns.
+    Use this if the host has not recorded from which key those files were generated. A difference then has two possible
+    causes: the user has edited the variable, or has replaced cluster.key. The command cannot tell which value the user
+    wants, so it only warns.
 
     `old` is the host's key before this command. A variable is checked only if `old` and `key` give it the same value.
     node.env is not checked if the backup's URL or secret changes.
@@ -99,8 +100,8 @@ def build_notice(
     """Returns the lines that ask the user to save a new copy of the cluster key, or an empty list if the user's copy is
     still good.
 
-    A new copy is needed if the CA, the backup or an alert receiver has changed. If `is_required` is True, the lines are
-    returned even without such a change.
+    A new copy is needed if the CA, the backup's settings or an alert receiver has changed. If `is_required` is True,
+    the lines are returned even without such a change.
 
     `key` is compared with the host's previous keys, `before`. The host's configuration files were generated from
     `before[0]`.

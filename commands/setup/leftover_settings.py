@@ -33,7 +33,8 @@ _ALL: Final = "*"
 def plan_removal(setup: NodeSetup, directories: LogDirectories, *, is_new_member: bool = False) -> None:
     """Plans to remove the dynamic settings that this node would inherit from an earlier node or disk.
 
-    - If the node is new to the cluster and has no formatted disk, the plan removes all dynamic settings for its id.
+    - If the node is new to the cluster and has no formatted disk, the plan removes all dynamic settings for the node's
+      id.
     - Otherwise the plan removes only the cordons of the log directories that it will format. A cordon is a setting that
       keeps new replicas off a log directory.
 
@@ -51,7 +52,7 @@ def warn_of_cordon(setup: NodeSetup) -> None:
     """Warns if the node or one of its log directories is cordoned, and so gets no new replicas.
 
     The cordon may be left over from an earlier disk, or the user may have decommissioned the current disk on purpose. A
-    setup command that finds the disk already formatted cannot tell which, so it does not remove the cordon.
+    setup command that finds the disk already formatted cannot tell these cases apart, so it does not remove the cordon.
     """
     node_id = setup.node.id
     try:

@@ -45,7 +45,7 @@ def read_directories(installation: Installation, node: NodeSpec) -> LogDirectori
     """Sorts the node's log directories into formatted and unformatted ones.
 
     An unreadable metadata directory raises an error. Any other unreadable directory is left out, because the node can
-    start without that directory, and then reports the failure itself.
+    start without that directory. The node then reports the failure itself.
     """
     found = LogDirectories([], [])
     for each in list_directories(installation, node):
@@ -89,8 +89,8 @@ def has_partitions(directory: Path) -> bool:
 def ask_about_empty(plan: Plan, directories: LogDirectories) -> None:
     """Makes the plan ask for confirmation before it formats an empty log directory, whose disk may just be unmounted.
 
-    The plan does not ask if the node has only one log directory. Formatting that directory is then the purpose of the
-    command.
+    If the node has only one log directory, no confirmation is needed. Formatting that directory is then the purpose of
+    the command.
     """
     if directories.unformatted and len(directories.formatted) + len(directories.unformatted) > 1:
         plan.ask(

@@ -37,7 +37,7 @@ class Member(NamedTuple):
     address: Address
     """The broker's address on the listener that this command is connected to."""
     settings: Mapping[str, str]
-    """The broker's settings. Empty if it is fenced or not running."""
+    """The broker's settings. Empty if the broker is fenced or not running."""
 
     @property
     def is_serving(self) -> bool:
@@ -78,7 +78,7 @@ class Membership(NamedTuple):
         return complete_hosts({each.id: each.address.host for each in self.members.values()}, reported)
 
     def update_addresses(self, key: ClusterKey, without: int | None = None) -> ClusterKey:
-        """Returns a copy of the cluster key with every node's current address.
+        """Returns a copy of the cluster key, updated with every node's current address.
 
         The node whose id is `without` is left out.
         """
@@ -88,7 +88,7 @@ class Membership(NamedTuple):
 
 
 def set_addresses(key: ClusterKey, of_brokers: Iterable[object], of_controllers: Iterable[object]) -> ClusterKey:
-    """Returns a copy of the cluster key in which the stored broker and controller addresses are replaced.
+    """Returns a copy of the cluster key, with the given broker and controller addresses in place of the stored ones.
 
     The addresses are sorted, so that the same addresses always produce the same files.
     """
@@ -106,7 +106,7 @@ def connect_as_admin(installation: Installation) -> Client:
 def connect_with_key(
     key: ClusterKey, addresses: Iterable[object], settings: Settings = SETTINGS, *, of_controllers: bool = False
 ) -> Client:
-    """Returns an admin client with a certificate issued from the cluster key.
+    """Returns an admin client that logs in with a new certificate from the cluster key's CA.
 
     The client needs none of the host's files, so a command can check the cluster before writing those files.
     """
@@ -124,7 +124,7 @@ def connect_with_key(
 
 
 def is_node_at(key: ClusterKey, address: str) -> bool:
-    """Whether a node responds at `address` with a certificate from the key's CA."""
+    """Whether a node responds at `address` with a certificate from the cluster key's CA."""
     with connect_with_key(key, [address], PROBE_SETTINGS) as client:
         try:
             client.connection(parse_addresses(address)[0])

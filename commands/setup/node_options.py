@@ -44,7 +44,8 @@ def read_host(installation: Installation) -> Host:
 
 
 def choose_node(installation: Installation, options: argparse.Namespace, node_id: int, replicas: int) -> NodeSpec:
-    """Returns the node's address, ports and data folder, from the options or else from the host's files.
+    """Returns the node's address, ports and data folder. Values not in the options come from the host's existing setup,
+    or are defaults.
 
     Raises SetupError if the options would change these values for a node that already has data.
     """

@@ -29,7 +29,7 @@ CLIENTS: Final = CLIENTS_LISTENER
 NODES: Final = "NODES"
 CONTROLLER: Final = "CONTROLLER"
 VOTER_IDS: Final = (1, 2, 3)
-"""The ids of the nodes that become voters by default. Any other node needs `join --vote`."""
+"""The ids of the nodes that become voters by default. Any other node becomes a voter only with `join --vote`."""
 REPLICAS: Final = 3
 MIN_IN_SYNC: Final = 2
 NODE_NAME: Final = "barnabas-node"
@@ -71,7 +71,8 @@ class NodeSpec(NamedTuple):
     is_controller: bool = True
 
     def find_data(self) -> Path:
-        """Returns the folder with the node's data: `self.data`, or the node's subfolder of it under `--processes`."""
+        """Returns the folder with the node's data: normally `self.data`. With `--processes`, each node has its own
+        subfolder there."""
         return Path(find_own_folder(str(self.data), self.id))
 
     @property

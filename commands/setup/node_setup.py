@@ -58,13 +58,17 @@ class WantedFiles(NamedTuple):
     """A command's options for writing a node's files (`NodeSetup.plan_files`), such as settings to override."""
 
     settings: Mapping[str, str | None] = {}
-    """The keys to set in server.properties, even if the user has edited them. A value of None removes a key."""
+    """The keys to set in server.properties, overriding any values that the user has set there. A value of None removes
+    a key.
+    """
     credentials: Mapping[str, str] = {}
-    """The variables to set in node.env, even if the user has edited them."""
+    """The variables to set in node.env, overriding any values that the user has set there."""
     receivers: Mapping[str, str] = {}
     """This host's own alert receivers, as variables for watch.env."""
     key_file: Path | None = None
-    """For a new cluster, the temporary path to which the cluster key is written instead of cluster.key."""
+    """A temporary path that is used when a new cluster is created. If it is set, the cluster key is written there, and
+    not to cluster.key.
+    """
     is_upgrade: bool = False
     forces_restart: bool = False
     forces_reminder: bool = False
@@ -103,7 +107,7 @@ class PlannedFiles(NamedTuple):
 
     needs_restart: bool
     new_receivers: Mapping[str, str]
-    """The alert receivers that are new to this host, and so get a test message."""
+    """The alert receivers that are new to this host. Each of them is sent a test alert."""
 
 
 class NodeSetup:
@@ -158,8 +162,8 @@ class NodeSetup:
     def plan_backup_move(self, known: Sequence[ClusterKey]) -> None:
         """Plans to write the backup's current URL to each location where the cluster used to keep its backup.
 
-        A cluster key contains the URL of the backup. So the former locations are found through `known`, the other known
-        versions of the cluster key.
+        `known` has other versions of the cluster key. Each version contains a backup URL, and the search for the former
+        locations starts at these URLs.
         """
         if left := backup_moves.list_left_backups(self.installation, self.key, known):
             urls = ", ".join(str(each.backup_url) for each in left)
@@ -212,7 +216,7 @@ class NodeSetup:
         return PlannedFiles(needs_restart, {**inherited, **wanted.receivers})
 
     def _move_first_directory(self, old_node: NodeSpec) -> dict[str, str | None]:
-        """Returns the settings that replace the old metadata directory with the one from `--data`.
+        """Returns the settings that replace the old metadata directory with the directory that `--data` names.
 
         The other log directories stay in log.dirs.
         """

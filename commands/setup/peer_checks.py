@@ -22,7 +22,7 @@ from protocol.extensions.node_health import HealthReport, ListenerRole
 def warn_of_faulty_nodes(client: Client, nodes: Iterable[int]) -> None:
     """Warns about nodes whose health reports show a fault.
 
-    A fault does not fail the command, because the user may be running it to replace a dead node.
+    A fault does not make `join` fail, because the user may be adding this node to replace a dead one.
     """
     reports = _ask_reports(client, nodes)
     for node, reason in sorted({*find_faulty_brokers(reports).items(), *find_faulty_voters(reports).items()}):
@@ -32,8 +32,8 @@ def warn_of_faulty_nodes(client: Client, nodes: Iterable[int]) -> None:
 def check_own_ports(setup: NodeSetup, client: Client, *, is_new: bool) -> None:
     """Raises SetupError unless the other nodes can reach this node.
 
-    If this node is unreachable and new to the cluster (`is_new`), the function stops it before raising the error. This
-    keeps partitions from being assigned to the node.
+    If this node is unreachable and new to the cluster (`is_new`), its service is stopped before the error is raised.
+    Stopping it keeps partitions from being assigned to the node.
     """
     closed = _find_closed_ports(client, setup.node.id)
     for each in closed:

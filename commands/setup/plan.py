@@ -1,4 +1,6 @@
-"""`Plan`, the list of steps that a setup command prints first and then runs, and helpers for these steps."""
+"""Defines `Plan` and helpers for its steps. A plan is a list of steps that a setup command first prints and then
+runs.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""Sends a test alert to a host's new alert receivers. The test uses the Unix user and the environment that
-`doctor --watch` will have.
+"""Sends a test alert to the alert receivers that were just configured on this host. The test uses the Unix user and the
+environment that `doctor --watch` will have.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from commands.terminal.rows import warn
 def try_receivers(installation: Installation, receivers: Mapping[str, str]) -> None:
     """Sends a test message to the alert receivers.
 
-    A failure causes only a warning, because the node works regardless, and the watcher retries its alerts.
+    A failure causes only a warning, because the node works regardless, and `doctor --watch` retries its alerts.
     """
     stored = read_variables(installation.watch_variables, is_for_systemd=installation.is_system)
     variables = {

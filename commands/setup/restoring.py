@@ -42,8 +42,9 @@ def choose_source(
 ) -> ClusterKey:
     """Chooses the backup to restore, and returns a cluster key for that backup.
 
-    The result is a copy of the cluster key `newest`. Its backup URL, credentials and secret may differ, because the
-    user may restore a backup that the cluster used earlier. Such a backup may have an older secret, or none.
+    The result is a copy of the cluster key `newest`. The copy may have a different backup URL, credentials and secret,
+    because the user may restore a backup that the cluster used earlier. Such a backup may have an older secret, or
+    none.
     """
     if not (newest.backup_url or options.backup):
         raise SetupError("the key names no backup. If the cluster got one later, add --backup URL")
@@ -98,7 +99,8 @@ def replace_outdated_key(installation: Installation, key: ClusterKey, own: Clust
 def choose_point(
     installation: Installation, data: Path, key: ClusterKey, saved: ClusterKey, options: argparse.Namespace
 ) -> PointHeader | None:
-    """Returns the header of the backup point to restore, or None if an interrupted run has already restored the data.
+    """Returns the header of the backup point to restore, or None if an earlier, interrupted run of the command has
+    already restored the data.
 
     Raises SetupError if a node of the original cluster still responds, because a restore would then split the cluster.
     The nodes' addresses come from the cluster key `saved`.

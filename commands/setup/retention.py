@@ -11,7 +11,8 @@ from config.retention_hold import RETENTION_MS, is_held
 
 
 def plan_chosen_retention(setup: NodeSetup, retention_ms: int) -> None:
-    """Plans to store the default retention as a cluster-wide dynamic setting, which overrides each node's files."""
+    """Adds a setup step that stores the default retention as a cluster-wide dynamic setting. That setting overrides
+    each node's files."""
     action = (
         "Keep records forever" if retention_ms < 0 else f"Delete records after {duration_text(retention_ms / 1000)}"
     )

@@ -1,5 +1,5 @@
-"""`barnabas service`: starts and stops the two services that `init` or `join` has set up: the node, and the watcher
-(`doctor --watch`).
+"""`barnabas service`: starts and stops the node and the watcher (`doctor --watch`). `init` or `join` has set up these
+two services.
 """
 
 from __future__ import annotations
@@ -70,12 +70,12 @@ def _read_pending_choice(installation: Installation) -> HistoryChoice | None:
 
 
 def _list_awaited(choice: HistoryChoice | None) -> list[str]:
-    """Returns the address of the controller that this node must reach before it can start, as a list of at most one
-    item.
+    """Returns the address of the controller that this node must reach before it can start. The list has one item, or is
+    empty.
 
-    Such a controller exists only after `barnabas keep-history`. The user runs that command when the nodes' metadata
-    logs have diverged, and chooses the controller whose log is kept (`choice`). This node must then reach the chosen
-    controller. A majority of the other controllers is not enough.
+    A node waits for a particular controller only after `barnabas keep-history`. The user runs that command when the
+    nodes' metadata logs have diverged, and chooses the controller whose log is kept (`choice`). This node must then
+    reach the chosen controller. A majority of the other controllers is not enough.
     """
     if choice is None or CONTROLLER not in choice.awaited_addresses:
         return []

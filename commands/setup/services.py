@@ -28,7 +28,9 @@ PROGRAM: Final = (sys.executable, "-P", str(ENTRY))
 NODE_UNIT: Final = "barnabas.service"
 WATCH_UNIT: Final = "barnabas-watch.service"
 STORE_PREFIXES: Final = {"s3": "AWS_", "gs": "GOOGLE_", "az": "AZURE_"}
-"""Maps each object store's URL scheme to the prefix of the environment variables with that store's credentials."""
+"""Maps each object store's URL scheme to a name prefix. Environment variables with that prefix hold the store's
+credentials.
+"""
 LOG_LINES: Final = 6
 LOG_TAIL_BYTES: Final = 16_384
 STOP_S: Final = 180.0
@@ -148,7 +150,7 @@ def find_services(installation: Installation) -> Services:
 
 
 def build_environment(installation: Installation, variables: Mapping[str, str]) -> dict[str, str]:
-    """Returns the environment variables with which to run the node or its watcher.
+    """Returns the environment variables with which to run the node or its watcher (`doctor --watch`).
 
     The result includes `variables`. It does not inherit this process's variables for Kafka, Barnabas or object stores.
     """

@@ -1,4 +1,4 @@
-"""Builds the summary that `init` and `join` print at the end: fsync latency, ports, console and watcher."""
+"""Builds the summary that `init` and `join` print at the end: fsync latency, alerts, ports and console."""
 
 from __future__ import annotations
 

@@ -34,9 +34,9 @@ _READ_ONLY_FOLDERS: Final = ("/usr", "/etc", "/boot", "/efi")
 """The folders that systemd makes read-only under ProtectSystem=full."""
 _PRIVILEGED_PORTS: Final = range(1, 1024)
 _SYSTEM_USER_IDS: Final = range(892, 500, -1)
-"""The user ids to try for the service user, who should have the same id on all hosts.
+"""The candidate ids for the service's Unix user. That user should have the same id on all hosts.
 
-These ids are likely to be free everywhere, because distributions assign ids upward from 100 or downward from 999.
+These ids are likely to be free everywhere, because Linux distributions count up from 100 or down from 999.
 """
 
 
@@ -63,7 +63,7 @@ def create_service_user(user_id: int) -> None:
 
 
 def plan_units(installation: Installation, old_data: Path, data: Path, *, is_upgrade: bool) -> list[FileChange]:
-    """Plans to write or update the systemd units of the node and the watcher (`doctor --watch`).
+    """Returns the file changes that create or update the systemd units of the node and of `doctor --watch`.
 
     The user's edits to a generated unit are kept. A unit that the user has written from scratch is never changed.
     """
@@ -95,7 +95,7 @@ def build_unit(name: str, data: Path) -> str:
 
 
 def update_unit_exceptions(installation: Installation, config: NodeConfig) -> None:
-    """Writes drop-ins that adapt a generated systemd unit to the folders and ports in the node's server.properties."""
+    """Adapts a generated systemd unit to the folders and ports in server.properties, by writing drop-in files."""
     unit = UNIT_FOLDER / NODE_UNIT
     text = unit.read_text(errors="replace") if unit.exists() else ""
     if not has_header(text):
@@ -118,8 +118,8 @@ def _write_drop_in(installation: Installation, name: str, section: str, lines: l
 
 
 def build_mount_dependencies(installation: Installation, config: NodeConfig) -> list[str]:
-    """Returns unit lines that start the node after its additional disks are mounted, and stop it before they are
-    unmounted.
+    """Returns the systemd unit lines that order the node's start and stop. The node starts after its additional disks
+    are mounted, and stops before they are unmounted.
 
     RequiresMountsFor= is not used, because systemd would then stop the whole node when one disk disappears.
     WantsMountsFor= would fit, but needs systemd 256. So the lines use Wants= and After= with every mount unit that

@@ -66,8 +66,8 @@ def set_built_in_users(client: Client, key: ClusterKey) -> None:
 
 
 def find_key_serial(image: MetadataImage) -> int:
-    """Returns the serial number of the cluster key, which grows with each `replace-key`. The number is encoded in the
-    SCRAM iteration counts of the built-in users.
+    """Returns the cluster key's serial number. The number grows with each `replace-key`, and is encoded in the SCRAM
+    iteration counts of the built-in users.
     """
     credentials = [image.scram.credentials.get((SCRAM_SHA_512.type, user)) for user in BUILT_IN_USERS]
     return _find_serial(each.iterations for each in credentials if each is not None) or 1

@@ -7,8 +7,8 @@ as JSON first, and then converted by a separate expression.
 
 If field names differ only in letter case, the column gets the more frequent spelling.
 
-Recursive values, Protobuf's `Struct`, untyped maps and objects with over 500 fields normally stay JSON. They become a
-struct only if the query names their fields.
+Recursive values, Protobuf's `Struct`, untyped maps and objects with over 500 fields normally get the SQL type JSON.
+They become a struct only if the query names their fields.
 """
 
 from __future__ import annotations
@@ -81,7 +81,7 @@ class ColumnPlanner:
         self.warnings: list[str] = []
 
     def plan(self, root: Shape, taken: Collection[str]) -> str | None:
-        """Chooses a typed column for each field in `root`, which describes the loaded values.
+        """Chooses a typed column for each field of the loaded values. `root` describes the shape of these values.
 
         Returns an SQL expression for a struct that holds these columns, or None if there are none. `taken` has names
         that other columns already use.
@@ -256,8 +256,8 @@ class ColumnPlanner:
         return Column(structure, self._bind(pack))
 
     def _choose_names(self, fields: Collection[str], path: FieldPath, taken: Collection[str]) -> list[str]:
-        """Returns the field names that get a column. Among names that differ only in case, the most frequent one is
-        chosen.
+        """Returns the field names that get a column. Of several names that differ only in case, at most one gets a
+        column. If the query uses that field, the spelling that occurs most often in the data is chosen.
         """
         spellings: dict[str, list[str]] = {}
         for name in fields:

@@ -1,7 +1,7 @@
 """Converts individual decoded values for `barnabas sql`. The functions do no I/O.
 
-There are two kinds of conversion. One turns a value into JSON that DuckDB can read. The other gives a value the type
-that its field has in a later schema version.
+There are two kinds of conversion. One turns a value into JSON that DuckDB can read. The other converts a field's value
+to the field's type in a later schema version.
 """
 
 from __future__ import annotations

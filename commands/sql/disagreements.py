@@ -1,4 +1,4 @@
-"""Warns about Avro schema changes that Java and fastavro handle differently. Does no I/O.
+"""Warns about Avro schema changes that Java's Avro library and fastavro handle differently. Does no I/O.
 
 After such a change, the two libraries read different values from the same old record. Each function returns warnings,
 but only for fields that the query may use.
@@ -70,8 +70,7 @@ def _describe(type_: FieldType) -> str:
 def _is_used(usage: FieldUsage, *names: str) -> bool:
     """Whether the query may use the field that `usage` describes.
 
-    With `names`, the question is about that field's children instead: whether the query may use any child field with
-    one of these names.
+    If `names` are given, this instead returns whether the query may use a child field with one of these names.
     """
     if not names and not usage.path:
         return usage.query.has_all or bool(usage.query.names)

@@ -1,7 +1,8 @@
 """Helps a query to search JSON text in which the producer has escaped characters, such as non-ASCII letters.
 
-The column `_value` keeps the stored text, because queries may export it. The SQL function `unescape` resolves the
-escapes. If escapes could make a search miss a match, a warning suggests that function.
+The column `_value` keeps the stored text, because queries may export it. The SQL function `unescape` replaces the
+escapes with the characters that they stand for. If escapes could make a search miss a match, a warning suggests that
+function.
 """
 
 from __future__ import annotations

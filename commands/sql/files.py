@@ -57,7 +57,7 @@ def is_file(name: str) -> bool:
 def load_file(context: Context, name: str) -> tuple[Table, list[str]]:
     """Loads a CSV or JSON file as a table, and returns the table and any warnings.
 
-    If the parsers of `produce` reject the file, DuckDB's own reader is used instead, with a warning.
+    If the parsers of the `produce` command reject the file, DuckDB's own reader is used instead, with a warning.
     """
     origin = _ORIGINS[Path(name).suffix.lower()]
     table, warnings = Table(context, name, origin, []), list[str]()
@@ -101,7 +101,7 @@ def _read_values(lines: Iterable[bytes]) -> Iterator[bytes | None]:
 
 
 def describe_guesses(query: Query, loaded: set[str]) -> Iterator[str]:
-    """Yields a warning for each file in the query for which DuckDB has to guess the column types.
+    """Yields a warning whenever DuckDB has to guess the column types of a file in the query.
 
     `loaded` names the files that Barnabas's own parsers have loaded. DuckDB reads the other CSV and JSON files itself,
     and guesses their types unless the query specifies them.

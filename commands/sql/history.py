@@ -54,9 +54,9 @@ class _summary(Generic[T]):
 
 class Default(NamedTuple):
     source: History
-    """The field's `History` entry for the schema version that declares this default.
+    """The field's history, starting at the schema version that declares this default.
 
-    The entry gives the type of `value`, and links to the field's types in newer versions.
+    The first entry gives the type of `value`. Further entries give the field's types in newer versions.
     """
     value: Any
 
@@ -139,8 +139,8 @@ class History:
     def until_rename(self, later: History | None) -> History:
         """A copy of this field's history that stops where the field was renamed.
 
-        For example, the field is called `a` in schema versions 1 and 2, and `b` in version 3. For version 1, the copy
-        then covers versions 1 and 2.
+        For example, the field is called `a` in schema versions 1 and 2, and `b` in version 3. If this history starts at
+        version 1, the copy covers versions 1 and 2.
         """
         return History(self.type, later if later and later.name == self.name else None, self.name)
 
@@ -154,9 +154,9 @@ class RecordFields:
         self.histories: dict[int, History] = {}
         """The history of each field's type, by field id. The fields of the newest schema version come first.
 
-        Each value is the `History` entry for the oldest added version that has the field. Versions are added from
-        newest to oldest. For example, after versions 4, 3 and 2 were added, a field that version 2 lacks maps to its
-        entry for version 3.
+        Schema versions are added from newest to oldest. Each history starts at the oldest version so far that has the
+        field. For example, suppose that versions 4, 3 and 2 were added. If only version 2 lacks a field, that field's
+        history starts at version 3.
         """
         self.own: dict[int, History] = {}
         """The histories of the fields that exist in the oldest schema version added so far, by field id."""
@@ -221,8 +221,8 @@ class RecordFields:
 class _Reader(NamedTuple):
     """A union branch that may be able to read the values of a branch from an older schema version.
 
-    If several branches can read the values, the `_Reader` that sorts first is used. The tuples sort by nearest schema
-    version, then by best kind of match (`rank`), and then by position in the union.
+    If several branches can read the values, the `_Reader` that sorts first is used. `_Reader` tuples sort by nearest
+    schema version, then by best kind of match (`rank`), and then by position in the union.
     """
 
     version: int
@@ -234,8 +234,8 @@ class _Reader(NamedTuple):
 class UnionBranches:
     """The branches of a union in one schema version and all newer versions.
 
-    `own` has only the oldest version's branches, by label. `_readers` is a lookup table that also covers the newer
-    versions. `add_older` uses the table to link an older version's branches to newer branches.
+    `own` has the branches of the oldest of these versions, by label. `_readers` is a lookup table that also covers the
+    newer versions. `add_older` uses the table to link an older version's branches to newer branches.
     """
 
     def __init__(self) -> None:

@@ -1,7 +1,7 @@
 """Lets a query compare record keys that are JSON strings.
 
-The column `_key` keeps its JSON quotes, because queries may export it. The SQL function `unquote` removes them. If only
-one side of a comparison has quotes, a warning suggests that function.
+The column `_key` shows such a key with its JSON quotes, because queries may export the column. The SQL function
+`unquote` removes the quotes. If only one side of a comparison has quotes, a warning suggests that function.
 """
 
 from __future__ import annotations
@@ -85,7 +85,7 @@ class _Comparisons:
 def _find_compared(node: Node) -> Iterator[list[Node]]:
     """Yields each comparison in a syntax tree node as a list. For example, `a in (b, c)` gives [a, b, c].
 
-    The caller looks for comparisons that fail because a record key has JSON quotes. Substring searches such as
+    The caller looks for comparisons that find no match because a record key has JSON quotes. Substring searches such as
     `like '%abc%'` are left out, because quotes around the key do not affect them.
     """
     if node.get("setop_type") in ("EXCEPT", "INTERSECT") or node.get("setop_all") is False:

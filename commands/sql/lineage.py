@@ -36,7 +36,8 @@ class Access(NamedTuple):
     table: str
     """The name of the table, in lower case."""
     steps: tuple[str, ...]
-    """The path of the access: the column's name, and then the names of nested fields, spelled as in the query.
+    """The path to the value that the query reads: the column's name, and then the names of nested fields, spelled as in
+    the query.
 
     A step without a name, such as a step into an array's element, is the placeholder SUBSCRIPT or ELEMENT.
     """
@@ -188,8 +189,8 @@ def _apply(node: Node, first: set[Access], others: list[Node]) -> set[Access]:
     """Returns the columns and nested fields that the result of `node` comes from. `node` is a function call or an
     operator.
 
-    `first` has the columns and fields that the first argument comes from. `others` are the remaining arguments. For
-    example, for `a->'b'`, `first` has the column `a`, and the returned set has the field `a.b`.
+    `first` has the source columns and fields of the first argument. `others` are the syntax nodes of the remaining
+    arguments. For example, for `a->'b'`, `first` has the column `a`, and the returned set has the field `a.b`.
     """
     text = literal_of(others[0]) if others else ""
     step = text if text and others[0]["literal"]["kind"] == "STRING" else ELEMENT

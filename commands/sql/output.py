@@ -21,7 +21,7 @@ from common.interrupts import cleanup_on_interrupt
 TABLE_ROWS_MAX: Final = 10_000
 FORMATS: Final = {".parquet": "parquet", ".csv": "csv", ".json": "json", ".jsonl": "json", ".ndjson": "json"}
 _FETCH_ROWS: Final = 64
-"""The number of result rows fetched at a time. It is small, because a row may have megabytes."""
+"""The number of result rows fetched at a time. It is small, because a single row may be megabytes in size."""
 _NON_FINITE_WORDS: Final = ("NaN", "nan", "Inf", "inf")
 _STRING_OR_NON_FINITE: Final = re.compile(r'"(?:[^"\\]++|\\.)*+"|(-?)(nan|inf(?:inity)?)', re.IGNORECASE)
 _CELL: Final = re.compile(r'"((?:[^"]++|"")*+)"|([^,\n]+)')

@@ -95,7 +95,7 @@ def _limit_memory(db: duckdb.DuckDBPyConnection, memory: str) -> int:
 
 
 class _Loader:
-    """Defines a view for each topic and file of the query."""
+    """Defines a DuckDB view for each topic and file that the query names."""
 
     def __init__(self, workspace: Workspace, options: argparse.Namespace) -> None:
         self._workspace, self._db, self._options = workspace, workspace.db, options
@@ -137,8 +137,8 @@ class _Loader:
         return query.text
 
     def _retry_with_untyped_unions(self, query: Query, context: Context, error: duckdb.Error) -> bool:
-        """Handles a type error in the query by loading the tables again, with schema unions as plain JSON. Returns
-        whether the query is then valid.
+        """Handles a type error in the query by loading the tables again, this time with the values of union types as
+        plain JSON. Returns whether the query is then valid.
 
         Up to release 0.6.0, unions were always plain JSON. So a saved query may treat their values as text, for example
         by applying LIKE to a timestamp.

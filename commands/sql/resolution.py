@@ -3,8 +3,8 @@ I/O.
 
 The result is JSON for DuckDB. In that JSON, 64-bit integers and NaN are not quoted. Decimals stay quoted, because
 DuckDB would round them otherwise. Unlike an Avro or Protobuf reader, the conversion keeps fields that the newest
-version has dropped, and never narrows a number. If a type has changed in a way that cannot be converted, the value
-stays as it was written.
+version has dropped, and never narrows a number. If a value cannot be converted to its field's new type, it stays as it
+was written.
 """
 
 from __future__ import annotations
@@ -26,8 +26,8 @@ _INTERVAL: Final = FieldType(Kind.DURATION, scale=3)
 class Branch(NamedTuple):
     resolution: Resolution
     named: dict[str, Resolution]
-    """The conversions for a query that selects this union branch by name. The keys are the names as the query spells
-    them.
+    """The conversions for a query that selects this union branch by name. Each key is the branch's name as spelled in
+    the query.
 
     For example, `u.Sold` in a query selects the branch `Sold` of the union `u`. The query then sees `u` as a struct
     with a field `Sold`, and `named["Sold"]` produces that field's value.
@@ -49,7 +49,7 @@ class Resolution:
     def __init__(
         self, history: History, language: str, usage: FieldUsage, warnings: set[str], *, is_branch: bool = False
     ) -> None:
-        """Chooses the conversion for a field.
+        """Chooses how to convert a field's values to the newest schema version.
 
         Later, `convert` adds a message to `warnings` if it meets a value that Java and fastavro would read differently.
         """
@@ -61,7 +61,7 @@ class Resolution:
         """The type of the converted value."""
         self.layout = None if is_branch or language != "AVRO" else self._find_layout()
         """How the field's union is presented to the query (as columns, a struct, a scalar or JSON). None if the field
-        is not an Avro union in any version.
+        is not treated as an Avro union (see `_find_layout`).
         """
         self.convert: Convert = self._choose_conversion()
         if language == "AVRO" and not self.layout:
@@ -88,7 +88,7 @@ class Resolution:
         branches only if either of the following holds:
 
         - The query sees the union as a struct.
-        - The union is the Kafka record's whole value, so the fields of its branches are the table's columns.
+        - The union is the Kafka record's whole value, so the fields of the union's branches are the table's columns.
         """
         found = {label: self._branch(each) for label, each in self._history.branches.own.items()}
         if self.layout and (self.layout.is_struct or not self.path):
@@ -115,7 +115,7 @@ class Resolution:
         return self._resolve(history, self.usage.member(name))
 
     def _warn_on_use(self, warnings: list[str]) -> None:
-        """Wraps `convert` so that `warnings` are reported only once a value of this field is actually converted.
+        """Wraps `convert` so that `warnings` are not reported until a value of this field is actually converted.
 
         A query that reads no value of the field therefore gets no warning.
         """

@@ -101,7 +101,7 @@ def has_regional_dates(layouts: Counter[str]) -> bool:
 
 
 def sorts_unlike_numbers(layouts: Counter[str]) -> bool:
-    """Whether a text column consists mostly of numbers that would sort in the wrong order as text.
+    """Whether a text column consists mostly of numbers, and sorting them as text would give the wrong numeric order.
 
     `layouts` counts the values by their digit pattern (see LAYOUT). Positive numbers that all have the same pattern
     sort correctly as text.
@@ -133,8 +133,10 @@ def describe_misfit(type_: str) -> str | None:
 
 
 def cast_input(text: str, type_: str) -> str:
-    """Returns an SQL expression that prepares the expression `text` for a cast to `type_`. Times are upper-cased: RFC
-    3339 allows `t` and `z`, but DuckDB does not.
+    """Returns an SQL expression that prepares the expression `text` for a cast to `type_`.
+
+    For TIMESTAMPTZ and TIMETZ, the text is converted to upper case. RFC 3339 allows a lower-case `t` and `z`, but
+    DuckDB does not.
     """
     return f"upper({text})" if type_ in ("TIMESTAMPTZ", "TIMETZ") else text
 

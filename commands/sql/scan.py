@@ -1,4 +1,6 @@
-"""Reads those committed records of a topic that a query needs. Records written after the query started are not read."""
+"""Reads a topic's committed records, as far as a query needs them. Records written after the query started are not
+read.
+"""
 
 from __future__ import annotations
 

@@ -25,7 +25,7 @@ from commands.sql.usage import Usage
 from schemas.field_types import ELEMENT, FieldType, Kind
 
 FIELDS_MAX: Final = 500
-"""The most fields tracked per object. Beyond that, only fields that the query names are kept."""
+"""The maximum number of fields to track per object. A further field is tracked only if the query names it."""
 DEPTH_MAX: Final = 16
 _RECURSION_DEPTH: Final = 8
 
@@ -61,8 +61,8 @@ class _Subscripts(Enum):
     """Whether `x[n]` counts from 0 (as in JSON) or from 1 (as in SQL lists) for the arrays inside a field.
 
     An array normally becomes an SQL list. The exception is an array inside a nested union or a recursive record. Up to
-    release 0.6.0, such an array was plain JSON, and `x[0]` was its first element. It still counts from 0, so that saved
-    queries keep their meaning.
+    release 0.6.0, such an array was plain JSON, and `x[0]` was its first element. Its subscripts still count from 0, so
+    that saved queries keep their meaning.
     """
 
     UNDECIDED = auto()
@@ -93,8 +93,8 @@ class Shape:
     type, and a query sees NULL for the strings. If the field is a union, the strings are valid too, and are kept.
     """
     has_json_form: bool = False
-    """Whether the field can be loaded as plain JSON instead of as typed columns. This applies to unions and recursive
-    records.
+    """Whether the field can be loaded as plain JSON instead of as typed columns. That is possible for unions and
+    recursive records.
 
     If a query fails with a type error, it is tried again with such fields as JSON.
     """
@@ -116,8 +116,8 @@ class Shape:
     """
 
     def get_field(self, name: str, usage: Usage, depth: int) -> Shape | None:
-        """Returns the shape of a nested field, adding the field if it is new. Returns None if the field is new, and the
-        object already has too many fields to track it.
+        """Returns the shape of a nested field, adding the field if it is new. Returns None if the field is new but
+        cannot be tracked, because the object already has too many fields.
         """
         if self.fields is None:
             self.fields = {}
@@ -256,7 +256,7 @@ def _is_unnamed_recursion(field_: Resolution, usage: Usage, depth: int) -> bool:
     """Whether the field is a recursive record, and the query names none of the fields inside it.
 
     The nested fields of such a record are not expanded into typed columns. If `depth` exceeds _RECURSION_DEPTH, the
-    record counts as unnamed even if the query does name its fields.
+    result is True for any recursive record, even if the query names fields inside it.
     """
     is_named = usage.spells_out(field_.path) and usage.steps_into(field_.path[-1]) and depth <= _RECURSION_DEPTH
     return field_.type.kind is Kind.RECORD and not is_named and _is_recursive(field_.type)

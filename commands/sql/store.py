@@ -44,7 +44,7 @@ _STORED: Final = {
 }
 """The SQL expression that computes each stored column from a record's raw integers and bytes, by column name."""
 FIELDS: Final = "if(is_object, coalesce(resolved, _value), null)"
-"""The SQL expression for a row's value as a JSON object, or NULL if the value is not an object.
+"""The SQL expression for a row's value as a JSON object. The expression gives NULL if the value is not an object.
 
 The table's columns for the value's fields are extracted from this object.
 """

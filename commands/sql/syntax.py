@@ -30,9 +30,7 @@ Each value is a pair of flags: (sets a lower bound, sets an upper bound).
 
 @dataclass
 class Bounds:
-    """The lowest and highest partition, offset and time that can match a query, inclusive. Times are in
-    milliseconds.
-    """
+    """Inclusive bounds on the partition, offset and time of the records that a query needs. Times are in ms."""
 
     low: dict[str, int] = field(default_factory=lambda: {"_partition": 0, "_offset": 0, "_time": 0})
     high: dict[str, int] = field(default_factory=lambda: dict.fromkeys(("_partition", "_offset", "_time"), _NO_LIMIT))
@@ -50,7 +48,7 @@ def walk(tree: object) -> Iterator[Node]:
 
 
 def operands(node: Node) -> Iterator[Node]:
-    """Yields the expressions directly inside a syntax tree node, without descending into them.
+    """Yields the expressions directly inside a syntax tree node, but not their subexpressions.
 
     For a function call, the arguments come first.
     """
@@ -100,7 +98,7 @@ class Query:
 
         A condition is used only if all of these hold:
 
-        - It compares with a constant.
+        - It compares a column with a constant.
         - It is joined to the other conditions by AND.
         - It belongs to a SELECT that reads no other table.
         """
@@ -153,7 +151,7 @@ class Query:
         """Evaluates constant SQL expressions, and returns their values as integers.
 
         `cast` is the SQL that converts an expression to an integer, such as `({})::bigint`. Returns an empty list if
-        any expression is not constant, fails or is NULL.
+        any expression is not constant, cannot be evaluated, or is NULL.
         """
         if any(each.get("class") == "SUBQUERY" or each.get("function_name") == "random" for each in walk(expressions)):
             return []

@@ -1,5 +1,5 @@
-"""Loads JSON values, and defines a view with a typed column for each field. `topics.py` and `files.py` supply the
-values.
+"""Loads JSON values into an SQL table, and defines a view with a typed column for each JSON field. `topics.py` and
+`files.py` supply the values.
 """
 
 from __future__ import annotations
@@ -36,8 +36,8 @@ class Table:
     ) -> None:
         """Creates an empty table.
 
-        `meta` names the metadata columns, such as `_offset`, that its view shows. `hidden` names columns that are
-        stored but not shown.
+        `meta` names the metadata columns to show in the table's view, such as `_offset`. `hidden` names columns that
+        are stored but not shown.
         """
         self._context, self._origin, self._meta = context, origin, meta
         self.name = name
@@ -59,7 +59,7 @@ class Table:
             return False
 
     def inspect(self, value: Data) -> bool:
-        """Records the fields and types of one JSON value in the table's `shape`. Returns whether the value is a JSON
+        """Adds the fields and types of one JSON value to the table's `shape`. Returns whether the value is a JSON
         object.
         """
         if value is None:
@@ -81,7 +81,7 @@ class Table:
     def publish(self) -> tuple[str, str]:
         """Creates or updates the table's view, so that the query sees the values added so far.
 
-        Returns (the view's whole SELECT statement, the SQL for the stored rows that the view selects from).
+        Returns two pieces of SQL: the view's whole SELECT statement, and the source in that statement's FROM clause.
         """
         db, source = self._context.workspace.db, self.store.flush()
         counter = FieldCounter(db, source)
@@ -96,7 +96,7 @@ class Table:
         return select, source
 
     def describe_problems(self) -> Iterator[str]:
-        """Yields the warnings about this table, such as for a column whose SQL type cannot represent all loaded
+        """Yields the warnings about this table. For example, a column's SQL type may be unable to represent all loaded
         values.
         """
         yield from self._warnings

@@ -36,7 +36,7 @@ class TopicTable(Table):
         self._sources = {part: Source(topic, part) for part in ("key", "value")}
         self._versions: SchemaVersions | None = None
         self._resolutions: dict[tuple[SchemaId, str | None], tuple[Resolution, bool]] = {}
-        """A cache by (schema id, Protobuf message name).
+        """Caches how to read the values of each schema, keyed by (schema id, Protobuf message name).
 
         Each entry is a pair. The first item is the conversion to the newest schema version. The second item is True if
         the schema does not declare all types, as with an untyped map. The missing types must then be inferred from the
@@ -49,7 +49,7 @@ class TopicTable(Table):
         self._source = ""
         """The SQL expression for the topic's loaded rows, for use in a FROM clause.
 
-        Empty until the table's view has been created.
+        Empty until the topic's SQL view has been created.
         """
         self._partitions: set[int] = set()
         self.count = 0
@@ -117,7 +117,7 @@ class TopicTable(Table):
             )
 
     def _count_missed_tombstones(self) -> int:
-        """Counts the keys that were deleted with a tombstone, but that compaction will fail to remove.
+        """Counts the keys that will survive compaction although their latest record is a tombstone.
 
         A tombstone removes only the earlier records that are in the same partition and have exactly the same key bytes.
         So an earlier record survives if it is in another partition, or if it encodes the key differently.
@@ -138,8 +138,8 @@ class TopicTable(Table):
     def _read_value(self, value: Data, headers: Headers) -> tuple[Data, bool, Data]:
         """Decodes a record's value.
 
-        Returns three things: the value as text, whether it is a JSON object, and the value converted to the newest
-        schema version. The third item is None if the conversion changes nothing.
+        Returns three things: the value as text, whether that text is a JSON object, and the value converted to the
+        newest schema version. The third item is None if the conversion changes nothing.
         """
         decoded = self._decode(value, headers, "value")
         if decoded is None:
@@ -186,8 +186,8 @@ class TopicTable(Table):
 
 
 def _headers_json(headers: Headers) -> bytes | None:
-    """Returns record headers as a JSON object, or None if there are no headers. A name may occur several times in the
-    object.
+    """Returns record headers as a JSON object, or None if there are no headers. A header name may occur several times
+    in the object.
     """
     pairs = (
         f"{json.dumps(name)}:{json.dumps(None if value is None else value.decode(errors='backslashreplace'))}"

@@ -1,4 +1,4 @@
-"""Finds in DuckDB's syntax tree how a query uses the names of columns and fields. Does no I/O.
+"""Finds out how a query uses the names of columns and fields, by reading DuckDB's syntax tree. Does no I/O.
 
 Names are recorded in lower case, without the table or struct that they belong to. So a field may count as used only
 because another field has the same name.
@@ -82,7 +82,7 @@ class FieldUsage(NamedTuple):
     Their `steps` are relative to this field: for the field `customer`, `customer.city` has the single step `city`.
     """
     path: tuple[str, ...] = ()
-    """The field names on the path from the record's value to this field."""
+    """The path to this field within a record's value, as field names such as `("customer", "city")`."""
 
     @property
     def next_steps(self) -> set[str]:
@@ -146,7 +146,7 @@ def _find_references(node: Node) -> Iterator[list[str]]:
 
 
 def _find_sorted(node: Node) -> Iterator[Node]:
-    """Yields the expressions that a syntax tree node sorts or compares by size, as in ORDER BY or `<`."""
+    """Yields the expressions that a syntax tree node sorts (as ORDER BY does) or compares by order (as `<` does)."""
     kind = str(node.get("type"))
     if "LESSTHAN" in kind or "GREATERTHAN" in kind or "BETWEEN" in kind or calls(node, _SORTING):
         yield from operands(node)

@@ -15,9 +15,9 @@ from schemas import InvalidValueError, Schema
 from schemas.field_types import FieldType
 
 VERSIONS_MAX: Final = 1000
-"""The most versions of a subject that are considered, counting from the newest."""
+"""The maximum number of a subject's versions to consider. The oldest versions are left out first."""
 CANDIDATES_MAX: Final = 100
-"""The most schema versions to try when searching a subject for the next compatible version."""
+"""The maximum number of schema versions to try when searching a subject for the next compatible version."""
 _DELETED: Final = 0
 
 

@@ -16,7 +16,8 @@ def is_watched() -> bool:
 
 @contextmanager
 def progress(what: str, total: float | None) -> Iterator[Callable[[float], None]]:
-    """Shows a progress bar labelled `what` during the block. Yields a function to call with the amount done so far.
+    """Shows a progress bar labelled `what` while the `with` block runs. Yields a function to call with the amount done
+    so far.
 
     `total` is the full amount, or None if it is unknown.
     """

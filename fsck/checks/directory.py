@@ -1,4 +1,4 @@
-"""Checks log directories: their identity, their logs and their checkpoints.
+"""Checks log directories: their meta.properties, their logs and their checkpoints.
 
 Some problems can be found only by comparing all of a node's directories: a directory that belongs to another node, or a
 log that exists twice.
@@ -344,8 +344,8 @@ def _check_identities(
 ) -> dict[str, MetaProperties]:
     """Checks the meta.properties of each log directory, and returns the valid files' contents by directory path.
 
-    `voters` has an entry for each directory to check, keyed by path. The entry maps each voter's node id to its
-    directory id, as recorded by the metadata log in the checked directory.
+    The keys of `voters` are the paths of the directories to check. Each value lists the voters that the directory's
+    metadata log records, as {node id: directory id}.
     """
     found: dict[str, MetaProperties] = {}
     for path, known in voters.items():

@@ -15,8 +15,8 @@ from typing import Final
 from storage.files import DiskFile, File
 
 SMALL_FILE_BYTES_MAX: Final = 256 << 20
-"""The size limit for files that are read whole: indexes, snapshots and checkpoints. The files that a node writes are
-smaller.
+"""The size limit for files that are read whole: indexes, snapshots and checkpoints. A node never writes such files
+above this size.
 """
 
 

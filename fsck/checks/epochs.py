@@ -1,9 +1,9 @@
 """Compares the leader epochs in a log's batches with its leader-epoch-checkpoint.
 
-Followers use that file to decide where to truncate, so a wrong entry can lose records later. An epoch without batches
-is valid: its leader wrote no batches, or compaction removed them.
+Followers use that file to decide where to truncate, so a wrong entry can make them lose records later. An epoch without
+batches is valid: its leader wrote no batches, or compaction removed them.
 
-The CRC does not cover a batch's epoch, so either the batch or the file may be wrong when they disagree. If only one
+The CRC does not cover a batch's epoch, so a disagreement can be the fault of either the batch or the file. If only one
 batch contradicts the file, the batch counts as damaged. If two consecutive batches contradict it, the file counts as
 wrong. Batches whose epochs are out of order within their segment never reach this module, because
 storage/damage/batch_chain.py has already filtered them out.

@@ -1,4 +1,4 @@
-"""The results of a check: location, problem and remedy.
+"""The findings of `barnabas fsck`. Each has a location, a problem and a remedy.
 
 A file full of garbage would yield a finding every few bytes. So only each file's first findings are reported, and the
 rest are counted.
@@ -25,9 +25,7 @@ class FindingKind(Enum):
     - The node will fail to start.
     """
     REPAIR = "repair"
-    """A problem that the node repairs by itself at its next start, without losing more data than the crash already
-    did.
-    """
+    """A problem that the node repairs by itself at its next start. The repair causes no further loss of data."""
     NOTE = "note"
     """A valid state that the operator may still want to know about."""
 
@@ -68,8 +66,8 @@ class Findings:
             self._report(Finding(kind, path, problem, remedy, position, offset))
 
     def end_of(self, path: str) -> None:
-        """Finishes the check of one file. If the file had too many findings to list, this reports how many were left
-        out.
+        """Finishes the check of one file. If the file had too many findings to list, this reports the number of
+        unlisted findings.
         """
         for kind in FindingKind:
             count = self._of_file.pop((kind, path), 0) - FINDINGS_OF_A_FILE_MAX

@@ -18,9 +18,8 @@ _NEVER: Final = 2**63
 
 
 class WrongEntries:
-    """The incorrect entries of one offset index or time index. The first such entry is reported, and the rest are only
-    counted.
-    """
+    """The incorrect entries of one offset index or time index. Only the first is reported in detail; the rest are
+    counted."""
 
     def __init__(self, entry_bytes: int) -> None:
         self.count = 0
@@ -52,7 +51,8 @@ class OffsetIndexCheck:
         self._index = index
         self._slot = 0
         self._awaited: int | None = None
-        """The offset of the current index entry, while the check is looking for the batch that ends at this offset."""
+        """The offset in the current index entry. It is None unless the check is looking for the batch that ends
+        there."""
         self._next()
 
     def _next(self) -> None:

@@ -7,8 +7,8 @@ the recovery point was synced, and must be present.
 
 The check classifies what it finds in a segment as follows:
 
-- Invalid bytes before valid batches are damage. Either readers stop at those bytes, or recovery truncates the log there
-  and loses the valid batches.
+- Invalid bytes are damage if valid batches follow them. Readers stop at those bytes, or else recovery truncates the log
+  there and loses the valid batches.
 - Invalid bytes at a segment's end are a torn write if they lie beyond the recovery point. Otherwise they are damage.
 - An unreadable sector is always damage.
 - A gap in the offsets is legal, because compaction leaves gaps.
@@ -119,8 +119,8 @@ class ProducerFiles:
 
     @property
     def beyond(self) -> tuple[str, int] | None:
-        """The path and offset of the first producer snapshot that lies after the batches read so far. None if there is
-        no such snapshot.
+        """The path and offset of the first producer snapshot whose offset is beyond the batches read so far. None if
+        there is no such snapshot.
         """
         return (self._path(self._due), self._due) if self._snapshots else None
 
@@ -226,7 +226,9 @@ class LogCheck:
         self._start_offset = max(first_offset, state.log_start_offset)
         self._next_offset = first_offset
         self._is_cut = self._is_end_reported = False
-        """`_is_cut` is True once the check has found a place where the node's next start will truncate the log."""
+        """`_is_cut` is True once the check has found a place where the node's next start will truncate the log.
+        `_is_end_reported` is True once a finding says that the end of the log is missing.
+        """
         self._has_snapshots = bool(snapshot_offsets(names))
         self._producers = ProducerFiles(files, directory, findings, first_offset, self._usable_snapshots(names))
         self._epochs = LeaderEpochCheck(

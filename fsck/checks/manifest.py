@@ -36,8 +36,8 @@ def compare_manifest(
     """Reports the segments that are listed in the directory's manifest file, but are missing or cut short. Returns a
     copy of `logs` with these losses added.
 
-    The manifest is ignored unless the broker's most recent run wrote it. To tell, the broker epoch in the manifest is
-    checked:
+    The manifest is ignored unless the broker's most recent run wrote it. The broker epoch in the manifest shows whether
+    that is the case:
 
     - After a clean shutdown, it must equal the epoch in the clean shutdown file.
     - After an unclean shutdown, it must be in `broker_epochs`. That argument has each broker's latest epoch from the

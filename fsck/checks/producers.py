@@ -4,8 +4,8 @@ The check replays the batches as log recovery does. When it reaches the offset o
 producer state with the snapshot. If they match, the replay continues from the snapshot's state. That way, the check
 holds no more producers in memory than the node did. A wrong snapshot is not adopted, so it causes only one finding.
 
-Compaction and retention may have removed batches that a snapshot still reflects. So where offsets are missing, a
-difference is reported only if removed batches cannot explain it.
+Compaction and retention may have removed batches that a snapshot still reflects. So if the log has gaps, a difference
+from the snapshot is reported only if removed batches cannot explain it.
 """
 
 from __future__ import annotations
@@ -98,7 +98,7 @@ class ProducerCheck:
         self._restart(decode_snapshot(data), offset)
 
     def compare(self, data: bytes, offset: int) -> str | None:
-        """Compares the producer snapshot at `offset` with the batches added so far, and returns the problem, if any.
+        """Compares the producer snapshot at `offset` with the batches replayed so far, and returns the problem, if any.
 
         Raises DecodeError if the snapshot is invalid.
         """

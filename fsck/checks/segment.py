@@ -196,8 +196,8 @@ def problem_with_records(batch: RecordBatch) -> tuple[FindingKind, str] | None:
     """Checks that a batch's records can be decoded, and agree with the batch's header. Returns the kind and description
     of the problem, or None.
 
-    The batch must have a valid CRC. It may have fewer records than its offset range has offsets, because compaction
-    removes records. The check is fastest if no record was removed, because the C extension can then do it.
+    The batch must have a valid CRC. Some offsets in the batch's range may have no record, because compaction removes
+    records. The check is fastest if no record was removed, because the C extension can then do the check.
     """
     count, offsets_count = batch.records_count, batch.last_offset_delta + 1
     if not 0 <= count <= offsets_count:

@@ -9,10 +9,10 @@ The operator stops all nodes and runs the command on each. Start reading at plan
     steps.py        changes the files
 
 On the voter whose history is kept, the command writes a metadata snapshot with far higher epochs and offsets. On every
-other node, the command moves the metadata log aside. These nodes then refuse to vote for any candidate without the new
-snapshot. Such a candidate cannot win an election, so the nodes can be started in any order.
+other node, the command moves the metadata log aside. These nodes then refuse to vote for any candidate that lacks the
+new snapshot. Such a candidate cannot win an election, so the nodes can be started in any order.
 
-At its next start, each broker moves aside its partition logs of the discarded history
+At its next start, each broker moves aside the partition logs that belong to the discarded history
 (`broker/node/discarded_logs.py`). A node on which the command was not run rejects the snapshot
 (`protocol/extensions/histories.py`).
 

@@ -24,12 +24,12 @@ class HistoryExport(msgspec.Struct, frozen=True):
     cluster_id: str | None
     side: tuple[int, ...]
     voters: dict[int, Uuid | None]
-    """The directory id of each voter by node id; None in a static quorum."""
+    """Maps each voter's node id to its directory id. In a static quorum, the directory ids are None."""
     offset: int
     epoch: int
     snapshot: bytes
     batches: bytes
-    """The batches of the metadata log, as it was before `keep-history` ran."""
+    """The batches that the metadata log had before `keep-history` ran."""
 
 
 def encode_export(export: HistoryExport) -> bytes:

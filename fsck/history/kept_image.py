@@ -1,8 +1,7 @@
-"""Builds the metadata with which a cluster continues after `keep-history` has chosen one of the cluster's diverged
-metadata logs.
+"""Builds a cluster's new metadata after its metadata logs have diverged and `keep-history` has chosen one of them.
 
 For each partition, the log of one replica is kept. That replica is called the partition's *source*. The source may lack
-records that the discarded history had, so committed offsets and transactions may refer to records that are gone.
+records that the discarded replicas had, so committed offsets and transactions may refer to records that are gone.
 
 A power failure can cause the same problem, and Barnabas already handles that case. So the new metadata looks as it
 would after a power failure: each partition has no leader, and waits for its source. When the controller elects the
@@ -45,8 +44,8 @@ def choose_source(partition: PartitionRegistration, side: Collection[int], absen
     The choice follows these preferences, the most important first:
 
     1. A broker that is not in `absent`. The brokers in `absent` have no folder for the partition.
-    2. A broker in `side`, the brokers that the user chose to keep. Even a lagging replica is preferred there, because
-       other brokers may have records that the user wants to discard.
+    2. A broker in `side`, the brokers that the user chose to keep. Such a broker is preferred even if its replica lags,
+       because the other brokers may have records that the user wants to discard.
     3. The leader, then the ISR, then the ELR, and then the remaining replicas.
     """
     ranked = [*list_complete_replicas(partition), *without(partition.replicas, partition.adding_replicas)]
@@ -59,7 +58,7 @@ def choose_sources(
     """Returns, for each partition, the broker whose replica is kept when `keep-history` resolves a split cluster.
 
     `side` lists the nodes that the user chose to keep. The first is the local node, whose metadata is `image`.
-    `folders` lists the partitions that have a folder on the local node's disks.
+    `folders` lists the partitions that have a log folder on the local node's disks.
     """
     sources = {}
     for topic, index, partition in image.topics.partitions():

@@ -47,7 +47,7 @@ class NodeFacts(NamedTuple):
     metadata_folder: str
     """The name of the folder that holds this node's metadata log.
 
-    The name differs from the usual name if an interrupted `keep-history` has renamed the folder.
+    This is the usual name, unless `keep-history` renamed the folder and was then interrupted.
     """
     earlier_choice: HistoryChoice | None
     image: MetadataImage
@@ -69,7 +69,7 @@ class KeepPlan(NamedTuple):
     lagging: list[TopicPartition]
     """The partitions that may lose records, because `keep-history` keeps a replica that was out of sync."""
     elsewhere: list[TopicPartition]
-    """The partitions that have no replica on the nodes whose data the user chose to keep with `keep-history`."""
+    """The partitions that have no replica on any of the nodes that the user chose in `keep-history`."""
     side: Sequence[int]
     needs_voter: bool
     """Whether this node's metadata must be exported to a voter.
@@ -87,10 +87,10 @@ class DiscardPlan(NamedTuple):
     leave its own discarded log on disk.
 
     The list is only an estimate, because it is based on this node's old metadata. At its next start, the node makes the
-    real decision from the metadata that was kept.
+    real decision from the metadata that the user chose to keep.
     """
     imported: HistoryExport | None = None
-    """Another node's exported metadata, which this voter will adopt instead of its own. None if there is no export.
+    """Another node's exported metadata, which will replace this voter's own metadata. None if there is no export.
 
     In `keep-history`, the user may choose to keep the metadata of a node that is not a voter. That node exports its
     metadata to a file, and the user takes the file to a voter.
@@ -152,8 +152,8 @@ def _read_election_epoch(files: Files, folder: str) -> int:
 def is_complete(metadata: SalvagedMetadata, lost_end: OffsetAndEpoch | None) -> bool:
     """Whether the metadata log has lost no records.
 
-    A partly written last batch does not count as a loss. The node may have been restored from a disk snapshot, and such
-    a snapshot may have been taken in the middle of a write.
+    A partly written last batch does not count as a loss. The node may have been restored from a disk snapshot, which
+    may have been taken in the middle of a write.
     """
     if metadata.is_beginning_lost or metadata.left_out or metadata.lacks_committed_end:
         return False
@@ -206,8 +206,8 @@ def _check_can_import(facts: NodeFacts, side: Sequence[int], imported: HistoryEx
 
 
 def _rank_node(facts: NodeFacts) -> int:
-    """Returns this node's position in a list of all the nodes that its metadata log knows. The number is unique to the
-    node.
+    """Returns this node's position in the list of all nodes that appear in its metadata log. No other node has the same
+    position.
 
     The list has the voters first, and then the other brokers. Both parts are sorted by id.
     """

@@ -68,9 +68,9 @@ def _keep(files: Files, facts: NodeFacts, plan: KeepPlan, stray_name: str, now_m
 def _export(files: Files, facts: NodeFacts, plan: KeepPlan, stray_name: str, now_ms: int) -> None:
     """Exports this node's metadata to a file, and moves the node's metadata log aside.
 
-    This is needed if the operator chooses this node's metadata log with `barnabas keep-history`, but this node is not a
-    voter. Only a voter can lead the quorum, so the operator must import the file on a voter. At its next start, this
-    node waits for that import, and then fetches the metadata from the quorum.
+    This is needed if the operator tells `barnabas keep-history` to keep the metadata log of a node that is not a voter.
+    Only a voter can lead the quorum, so the operator must import the file on a voter. At its next start, this node
+    waits for that import, and then fetches the metadata from the quorum.
     """
     voters = facts.membership.voters
     export = HistoryExport(
@@ -137,8 +137,8 @@ def _encode_snapshot(facts: NodeFacts, plan: KeepPlan, now_ms: int) -> bytes:
 def _write_snapshot(files: Files, log_dir: str, snapshot_id: OffsetAndEpoch, content: bytes) -> None:
     """Writes a metadata snapshot atomically.
 
-    When the node next starts, it begins a new metadata log at the snapshot's end offset. It does the same with a
-    snapshot fetched from the leader.
+    When the node next starts, it begins a new metadata log at the snapshot's end offset. A snapshot that is fetched
+    from the leader has the same effect.
     """
     raw = SnapshotFileWriter(files, f"{log_dir}/{DIRECTORY_NAME}", snapshot_id)
     raw.append(content)

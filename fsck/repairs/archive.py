@@ -1,4 +1,4 @@
-"""The backup of the files that a repair changes: a tar file in the log directory, which Barnabas and Kafka ignore.
+"""The backup of the files that a repair changes: a tar file in the log directory. Barnabas and Kafka ignore that file.
 
 `tar -xf FILE -C DIRECTORY` restores everything. The archive is synced before the original of any file in it is changed.
 After a crash, the archive is readable up to the last file that was completely added. The next repair starts a new
@@ -67,7 +67,7 @@ class Archive:
     def _free_path(self) -> str:
         """Returns an unused path for the archive.
 
-        If another repair in the same second has used the name, a number is added.
+        If another repair in the same second has used the name, the name gets a numeric suffix.
         """
         stem = self.path.removesuffix(SUFFIX)
         others = (f"{stem}-{number}{SUFFIX}" for number in count(2))
@@ -95,9 +95,8 @@ class Archive:
 
 
 def copy(source: File, start: int, end: int, target: File, position: int) -> int:
-    """Copies the bytes from `start` to `end` of `source` to `position` in `target`, and returns their number. Raises
-    OSError if `source` ends too early.
-    """
+    """Copies the byte range [`start`, `end`) of `source` into `target` at `position`. Returns the number of bytes.
+    Raises OSError if `source` ends too early."""
     for at in range(start, end, CHUNK_BYTES):
         size = min(CHUNK_BYTES, end - at)
         data = read_range(source, size, at)

@@ -1,4 +1,4 @@
-"""Reads and updates the offset checkpoints of a log directory, keeping all readable entries."""
+"""Reads and updates a log directory's offset checkpoint files. The readable entries of a damaged file are kept."""
 
 from __future__ import annotations
 

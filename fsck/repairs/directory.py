@@ -1,4 +1,4 @@
-"""Plans and runs the repair of a node's log directories, so that an interruption does no harm.
+"""Plans and runs the repair of a node's log directories. An interruption of the repair does no harm.
 
 1. Remove the clean shutdown file. If the repair is interrupted, the node's next start then runs log recovery, which
    cleans up the half-done work.
@@ -174,7 +174,7 @@ def plan_repair(
 ) -> Plan:
     """Returns the ordered steps that repair the problems in `findings`.
 
-    Damaged records are not discarded if another broker may have an intact copy. `cluster` tells which partitions have
+    Damaged records are not discarded if another broker may have an intact copy. `cluster` says which partitions have
     replicas on other brokers. If `cluster` is None, every partition is assumed to have other replicas, unless
     `is_only_replica` is set.
     """
@@ -183,8 +183,8 @@ def plan_repair(
 
 
 def foreign_folders(files: ReadableFiles, paths: Iterable[str]) -> list[tuple[str, str]]:
-    """Finds the partition folders that contain unrelated files. Apache Kafka would refuse to start because of such
-    files.
+    """Finds the partition folders that contain a misleadingly named file, such as `notes.log`. Apache Kafka would
+    refuse to start because of such files.
 
     Returns (log directory, folder name) pairs.
     """
@@ -346,7 +346,9 @@ class _Planner:
         return self._is_only_replica or (self._cluster.is_alone if others is None else not others)
 
     def _leave_to_others(self, location: LogLocation) -> None:
-        """Reports that a damaged log will not be repaired, because other brokers may still have its lost records."""
+        """Reports that a damaged log will not be repaired, because other brokers may still have the records that this
+        log has lost.
+        """
         others = self._cluster.others.get(location.topic_partition)
         if others is None:
             problem = "records are damaged, and it is not known here whether other brokers have replicas"
@@ -418,9 +420,7 @@ class _Planner:
 def run_repair(
     files: Files, steps: Sequence[Step], archives: Mapping[str, Archive], on_step: Callable[[Step], None] = nothing
 ) -> list[UnrepairedDamage]:
-    """Runs the repair steps, and returns the failures. If a step fails, the files that it has not repaired yet stay
-    unchanged.
-    """
+    """Runs the repair steps, and returns the failures. If a step fails, it leaves its remaining files unchanged."""
     marks: dict[str, bytes] = {}
     failed = []
     has_lost = False

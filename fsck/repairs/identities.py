@@ -48,7 +48,7 @@ class _Partial(NamedTuple):
 
 
 class Owner(NamedTuple):
-    """The cluster's metadata about the node that owns the log directories that are being repaired."""
+    """What the cluster metadata says about the node whose log directories are being repaired."""
 
     node_id: int | None
     registered: Mapping[int, Sequence[Uuid]]

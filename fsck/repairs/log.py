@@ -7,8 +7,8 @@ The order of the steps makes an interruption harmless:
 3. Crash recovery runs. Without a recovery point, it scans the whole log and rebuilds the indexes and other files. If
    the repair is interrupted here, the next repair or the node's next start does this step.
 
-Step 2 must not come first. Otherwise, the node could be started without a recovery point while a segment is still
-damaged. It would mistake the damage for a torn write, and truncate the log there.
+If step 2 came first, the node could be started without a recovery point while a segment is still damaged. The node
+would mistake the damage for a torn write, and truncate the log there.
 """
 
 from __future__ import annotations

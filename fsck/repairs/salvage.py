@@ -58,8 +58,8 @@ class SegmentPlan(NamedTuple):
     pieces: Sequence[tuple[int, int]]
     """The byte ranges that the repair keeps from the segment file, as (start, end) pairs."""
     edits: Sequence[tuple[int, bytes]]
-    """The corrections within the kept byte ranges of the segment file, as (position in the unrepaired file, correct
-    bytes).
+    """The corrections that the repair makes to the bytes that it keeps. Each is a pair: (position in the unrepaired
+    segment file, correct bytes).
     """
 
     @property
@@ -83,9 +83,11 @@ class LogPlan(NamedTuple):
     kept_up_to: int
     """The offset after the last batch that the repair keeps."""
     end_offset: int
-    """The log end offset before the damage. The repair must restore it, so that no offset is assigned twice."""
+    """The log end offset that the log had before it was damaged. The repair must restore this offset, so that no offset
+    is assigned twice.
+    """
     overlapped: Sequence[LostRange]
-    """The offsets of the batches that are lost when the repair drops one of two overlapping segments.
+    """The offsets that are lost because two segments overlap, and the repair drops one of these segments.
 
     Only batches that the kept segment lacks are listed. The repair does not copy these batches into the kept segment.
     Compaction may have removed them on purpose, so copying them could bring back deleted keys.
@@ -107,7 +109,7 @@ class _Source(NamedTuple):
     first_offset: int
     name: str
     is_emptied: bool = False
-    """Whether the file is empty, although its indexes show that it once had batches."""
+    """Whether the segment file is empty, although the segment's index files show that it once had batches."""
 
 
 class _EpochRun(NamedTuple):
@@ -172,8 +174,8 @@ class _Salvage:
         self._kept_up_to = self._next_offset
         self._lost: list[LostRange] = []
         self._broken: list[DamagedRange] = []
-        """The damaged byte ranges since the last valid batch. The next valid batch will show which offsets these ranges
-        had.
+        """The damaged byte ranges found since the last valid batch. The offsets that belong to these bytes are unknown
+        until the next valid batch is found.
         """
         self._pieces: list[tuple[int, int]] = []
         self._first_offset: int | None = None
@@ -381,8 +383,8 @@ def _restore_batch(
     Returns a pair:
 
     - The corrected batch, or None if no batch can be recovered.
-    - False if the byte range is safe to drop, and otherwise True. The range is safe to drop if it only repeats earlier
-      offsets: it holds an intact batch that begins before `first_offset`. A recovered batch is never safe to drop.
+    - Whether dropping the byte range may lose records. This is False only if no batch is recovered and the range just
+      repeats earlier offsets. Such a range holds an intact batch that begins before `first_offset`.
     """
     batch = _read_intact_batch(file, broken)
     if batch is None:
@@ -442,7 +444,7 @@ def _find_sources(files: ReadableFiles, directory: str) -> list[_Source]:
 def damaged_swaps(files: ReadableFiles, directory: str, names: Sequence[str]) -> list[str]:
     """Checks the `.swap` segments, which a compaction has finished writing but has not yet renamed.
 
-    Returns all their names if at least one is damaged. Otherwise returns an empty list.
+    If any of these segments is damaged, returns the names of all of them. Otherwise returns an empty list.
     """
     swaps = [name for name in finished_among(leftovers_among(files, directory, names)) if name.endswith(LOG + SWAP)]
     return swaps if any(_is_damaged(files, f"{directory}/{name}", int(name[:20])) for name in swaps) else []

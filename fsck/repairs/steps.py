@@ -63,7 +63,5 @@ class Step(Protocol):
         ...
 
     def run(self, archive: Archive) -> None:
-        """Backs up in `archive` the files that the step will change, and then runs the step. Raises OSError and
-        StorageError.
-        """
+        """Runs the step, after saving copies of the affected files in `archive`. Raises OSError and StorageError."""
         ...

@@ -5,5 +5,6 @@ the forms, and `records/` reads and searches topics. `templates/` and `static/` 
 are rendered on the server; `static/console.js` refreshes them.
 
 A new page needs a row in `views/table.py`, a template, and a URL in `tests/features/console/tour.py`. A new action
-needs a row in `changes/table.py` and a confirmation page. State between requests belongs in `user_context.py`.
+needs a row in `changes/table.py` and a confirmation page. State that must last between requests belongs in
+`user_context.py`.
 """

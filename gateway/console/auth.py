@@ -1,4 +1,4 @@
-"""The console's two kinds of authentication: its own password, and the cluster's users."""
+"""Logs users in to the console, either with the console's own password or with their Kafka credentials."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from gateway.console.user_context import UserContext
 from gateway.http.logins import BEARER, WITH_PASSWORD, AuthenticatedUser, Credentials, Logins, Password
 
 CONTEXTS_MAX: Final = 100
-"""How many logins can have a cached `UserContext`. An evicted login gets a new context at its next request."""
+"""The maximum number of cached `UserContext` objects. An evicted context is recreated at the user's next request."""
 
 
 class Authenticator(Protocol):

@@ -21,10 +21,10 @@ class TopicRow(NamedTuple):
     partitions: int
     replicas: int
     records: int | None
-    """The number of offsets in the topic, or None if it is unknown for any partition.
+    """The number of offsets in the topic, or None unless the number is known for every partition.
 
-    It can exceed the number of records, because it includes transaction markers and offsets that compaction has
-    removed.
+    It can exceed the number of records, because it includes the offsets of transaction markers and of records that
+    compaction has removed.
     """
     size: int | None
     """The topic's size in bytes, or None unless the brokers report the size of every partition."""

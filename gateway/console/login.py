@@ -26,7 +26,7 @@ COOKIE: Final = "barnabas-console-session"
 FORM_BYTES_MAX: Final = 128 << 10
 """The size limit of a submitted login form.
 
-It is low, because the sender is not authenticated yet, but large enough for a bearer token.
+The limit is low, because the sender is not authenticated yet. It still leaves room for a bearer token.
 """
 
 

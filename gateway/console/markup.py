@@ -27,7 +27,7 @@ def visible(text: object) -> str:
 
 
 def sentence(text: object) -> Markup:
-    """Converts a message to HTML, in which text between backticks, such as a command, becomes a <code> element."""
+    """Converts a text for the user to HTML. Anything between backticks, such as a command, becomes a <code> element."""
     parts = visible(text).split("`")
     if len(parts) % 2 == 0:
         return as_html("`".join(parts))

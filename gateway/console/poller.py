@@ -1,7 +1,8 @@
 """Polls the cluster in a thread while a page is open.
 
-Pages show the result of the last poll, so no page has to wait for the whole cluster. All viewers with the same login
-share one poller. The thread ends after a while without requests, and the next request starts a new one.
+Pages show the result of the last poll, so no page has to wait for the whole cluster. All viewers who are logged in as
+the same user share one poller. The thread ends after a while without page requests, and the next request starts a new
+one.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ from protocol.internal_topics import INTERNAL_TOPICS, REMOTE_LOG_METADATA_TOPIC
 from protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 
 PAUSE_S: Final = 2.0
-"""The interval between polls of the cluster. If a poll takes longer than this, the interval grows too."""
+"""The pause between polls of the cluster. After a poll that took longer than this, the pause is as long as the poll."""
 FIRST_PAUSE_S: Final = 0.5
 """The pause after the first poll of the cluster. It is short, because rates can be shown only after the second poll."""
 WATCHED_S: Final = 20.0
@@ -115,7 +116,7 @@ class ClusterPoller:
 
 
 class _Sampler:
-    """Polls the cluster for the console's pages. Log sizes and time lags may be reused across several polls."""
+    """Polls the cluster for the console's pages. Log sizes and the groups' time lags are not always fetched anew."""
 
     def __init__(self, client: Client, points: tuple[Point, ...]) -> None:
         self._client = client
@@ -183,7 +184,7 @@ class _Sampler:
 
 
 def _may_describe_cluster(client: Client) -> bool:
-    """Whether the user has the Describe permission on the cluster. Also True if the permission is unknown.
+    """Whether the user has the Describe permission on the cluster. Also True if that cannot be determined.
 
     Reading log sizes needs this permission. If the result is False, the poller does not ask for log sizes, because the
     broker would deny the request in every poll.

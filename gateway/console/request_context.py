@@ -47,7 +47,9 @@ class RequestContext(ExitStack):
 
     @property
     def serde(self) -> Serde:
-        """The user's Schema Registry serializer. Raises ClientError if no registry is configured."""
+        """The Schema Registry serializer and deserializer for the logged-in user. Raises ClientError if no registry is
+        configured.
+        """
         if self.user_context.serde is None:
             raise UnknownNameError(
                 "No Schema Registry is configured for this console: start it with `--schema-registry URL`"

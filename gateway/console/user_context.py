@@ -1,4 +1,6 @@
-"""The state that the console keeps for one login, such as its Kafka clients. Different logins share no state."""
+"""The state that the console keeps for each login, such as the login's Kafka clients. Different logins share no
+state.
+"""
 
 from __future__ import annotations
 

@@ -45,7 +45,7 @@ class AccessKeyMiddleware:
         await response(scope, receive, send)
 
     def _session(self) -> str:
-        """Returns the value of the access cookie, which is a hash of the key.
+        """Returns the value of the access cookie, which is a hash of the access key.
 
         The cookie does not contain the key itself. Browsers also send the cookie to servers on this host's other ports,
         and those servers must not learn the key.

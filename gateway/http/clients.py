@@ -16,7 +16,7 @@ CLIENTS_MAX: Final = 16
 """The maximum number of Kafka clients that `ClientPool.lend` hands out at the same time."""
 WAIT_S: Final = 10.0
 AGE_S: Final = 30.0
-"""A pooled client is replaced by a new one at this age, because its list of brokers may be outdated by then."""
+"""The age at which a pooled client is replaced, because its list of brokers may be outdated by then."""
 
 
 class ClientPool:
@@ -29,7 +29,8 @@ class ClientPool:
         self._lock = threading.Lock()
         self._is_closed = False
         self._known_addresses: Sequence[Address] = ()
-        """The last known broker addresses. New clients also try these, because the bootstrap servers may be down."""
+        """The last known broker addresses. New clients try these addresses as well as the bootstrap servers, which may
+        be down."""
 
     @contextmanager
     def lend(self) -> Iterator[Client]:
@@ -44,7 +45,7 @@ class ClientPool:
 
     @contextmanager
     def lend_without_limit(self, *, is_for_writing: bool = False) -> Iterator[Client]:
-        """Lends a client at once, even if CLIENTS_MAX are in use. The caller must limit its own concurrency.
+        """Lends a client at once, even if CLIENTS_MAX clients are in use. The caller must limit its own concurrency.
 
         Set `is_for_writing` if the caller will produce records. The pool then prefers a client that the brokers are
         throttling, because switching to a fresh client would evade the quota.

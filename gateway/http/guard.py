@@ -1,4 +1,4 @@
-"""Rejects cross-site requests, and limits request sizes. Pure except for the middleware classes.
+"""Rejects cross-site requests, and limits request sizes. Only the middleware classes do I/O.
 
 The web console acts with the user's permissions. Any other site that is open in the user's browser could send requests
 to the console. Three headers are checked to prevent that:
@@ -99,7 +99,7 @@ class Guard:
 
 
 class ApiGuard:
-    """Rejects API requests that come from web pages on other sites. Requests from programs other than browsers pass."""
+    """Rejects API requests that come from web pages on other sites. Programs other than browsers are allowed."""
 
     def __init__(
         self, app: ASGIApp, names: Collection[str] | None, origins: str = "", methods: str = "", headers: str = ""
@@ -147,7 +147,8 @@ def _listed(text: str) -> list[str]:
 
 
 def _declared_bytes(headers: Mapping[str, str]) -> int:
-    """Returns a request's Content-Length. A chunked request may be of any size, so it counts as too large."""
+    """Returns a request's Content-Length. A chunked request may be of any size, so it counts as larger than
+    `BODY_BYTES_MAX`."""
     if "transfer-encoding" in headers:
         return BODY_BYTES_MAX + 1
     return int(headers.get("content-length", "0"))  # The parser lets nothing else through.

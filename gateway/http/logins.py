@@ -34,7 +34,7 @@ from protocol.sasl import scram
 USERS_MAX: Final = 500
 """The maximum number of cached logins.
 
-Above it, the least recently used login is evicted, and is authenticated again at its next request.
+When the cache is full, the least recently used login is evicted. That user's next request is authenticated again.
 """
 GOOD_S: Final = 60.0
 """How long the Kafka clients of a logged-in user are cached.

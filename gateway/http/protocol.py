@@ -5,8 +5,8 @@
 - uvicorn drops the body of a request that offers a protocol upgrade. Java's HttpClient offers an upgrade to HTTP/2 by
   default.
 
-uvicorn also has an implementation on h11, but that one is too slow: a produce request to the REST proxy takes about 50%
-more CPU time with it.
+uvicorn's other HTTP/1.1 class is based on the h11 library, and is too slow: a produce request to the REST proxy would
+take about 50% more CPU time.
 """
 
 from __future__ import annotations

@@ -33,16 +33,16 @@ class ServiceConfig(NamedTuple):
     properties: Mapping[str, str]
     """The service's settings, under Confluent's names."""
     has_logins: bool = False
-    """Whether each request must log in as a Kafka user, whose ACLs then apply."""
+    """Whether each request must carry the credentials of a Kafka user. That user's ACLs then apply."""
     is_on_node: bool = False
 
 
 class Service(NamedTuple):
     app: ASGIApp
     is_busy: Callable[[], bool] = lambda: False
-    """Returns whether the service must keep the process alive even without requests."""
+    """Returns whether the gateway process must keep running for this service, even while no requests arrive."""
     close: Callable[[], None] = lambda: None
-    """Shuts the service down, and leaves any Kafka groups that the service has joined.
+    """Shuts the service down. The service leaves the Kafka groups that it has joined.
 
     The call blocks for a few seconds at most.
     """

@@ -1,4 +1,4 @@
-"""Login sessions, and a rate limit against password guessing. Pure, and not thread-safe.
+"""Login sessions, and a rate limit against password guessing. This module does no I/O, and is not thread-safe.
 
 A browser holds only a random token. Sessions live in this process, and end with it.
 """

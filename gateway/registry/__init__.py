@@ -1,4 +1,4 @@
-"""The Schema Registry, compatible with Confluent's API and topic. Start with `serving.py`.
+"""The Schema Registry, compatible with Confluent's API and `_schemas` format. Start with `serving.py`.
 
 state/      pure: records of `_schemas` in, responses and new records out
 cluster/    the topic, leader election, forwarding and authorization

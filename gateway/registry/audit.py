@@ -1,4 +1,5 @@
-"""Writes an audit log line for each change to the schema registry. Only the leader registry writes these lines."""
+"""Writes an audit log line for each change to the schema registry. Only the registry instance that is the leader writes
+these lines."""
 
 from __future__ import annotations
 

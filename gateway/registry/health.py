@@ -20,9 +20,9 @@ class HealthCheck:
     async def answer(self, request: Request) -> object:
         """Checks the registry's health, and answers the request with the result.
 
-        A monitor with an outdated password should still notice when the registry fails. So a request with a rejected
-        login gets a 401 only if the registry is healthy. If the registry is unhealthy, that request gets an error that
-        reports the failure but hides its cause.
+        A monitoring tool with an outdated password should still notice when the registry fails. So a request with a
+        rejected login gets a 401 only if the registry is healthy. If the registry is unhealthy, that request gets an
+        error that reports the failure but hides its cause.
         """
         try:
             if self._authenticator is not None:

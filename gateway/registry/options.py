@@ -27,7 +27,8 @@ _SPELLINGS: Final = {
     "validates_fields": ("schema.validate.fields",),
     "has_mutable_modes": ("mode.mutability",),
 }
-"""The property names for each field of `Options`. If a field has several names, the first name that is set applies."""
+"""The property names for each field of `Options`. If several of a field's properties are set, the one that is listed
+first applies."""
 KEYS: Final = (*(key for keys in _SPELLINGS.values() for key in keys), TOPIC_CONFIG)
 
 
@@ -41,7 +42,8 @@ class Options(NamedTuple):
     heartbeat_interval_ms: int = 1000
     rebalance_timeout_ms: int = 30_000
     timeout_ms: int = 20_000
-    """How long a request waits until the schemas topic is available and the registries have elected a leader.
+    """The maximum time that a request waits for the schemas topic to become available, and for the registries to elect
+    a leader.
 
     If the leader is killed, a new one is elected only after the old leader's group session has timed out. The default
     is longer than that session timeout, so a request can wait for the new leader instead of failing.

@@ -38,7 +38,8 @@ from gateway.registry.state.records import Config, Outcome
 from gateway.registry.state.state import State
 
 WAITING_MAX: Final = 2000
-"""The maximum number of waiting requests. A request may wait for a thread, `_schemas` or a leader registry."""
+"""The maximum number of waiting requests. A request may wait for a free thread, for the `_schemas` topic, or for a
+leader registry."""
 PARSERS: Final = 8
 FORWARDERS: Final = 16
 REQUEST_S: Final = 5.0
@@ -99,7 +100,7 @@ class Registry:
         return not self._is_started and await asyncio.to_thread(is_missing)
 
     async def check_health(self) -> None:
-        """Checks whether requests would work, without starting the registry.
+        """Checks whether requests would work. The check does not start the registry.
 
         Raises ApiError or ClientError if they would fail.
         """
@@ -274,8 +275,8 @@ class Registry:
     def _repair_soon(self) -> None:
         """Starts a background repair of `_schemas`, if this registry is the leader.
 
-        The repair overwrites the records that this registry has rejected as invalid. If the repair fails, the writer
-        thread tries again before it makes the next change.
+        The repair appends records that supersede the ones that this registry has rejected as invalid. If the repair
+        fails, the writer thread tries again before it makes the next change.
         """
         with self._store.read_lock:
             has_repairs = bool(self._store.state.repairs())
@@ -321,7 +322,7 @@ async def _run(executor: KeyedExecutor, request: Request, work: Callable[[], Any
 def _is_retriable(problem: ClientError | None) -> bool:
     """Whether an error may go away without an operator's help. Also True if `problem` is None.
 
-    The result is False for a missing ACL, wrong credentials or unsuitable settings of the schemas topic.
+    The result is False if an ACL is missing, the credentials are wrong, or the schemas topic is misconfigured.
     """
     return (
         problem is None

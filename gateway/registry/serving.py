@@ -29,7 +29,8 @@ _TOO_LARGE: Final = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARG
 
 
 def registry_of(config: ServiceConfig) -> Service:
-    """Creates the schema registry service, which starts to read `_schemas` and joins the leader election.
+    """Creates the schema registry service. The service starts reading the `_schemas` topic, and joins the leader
+    election.
 
     Raises ClientError for an invalid setting.
     """

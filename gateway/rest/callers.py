@@ -1,4 +1,4 @@
-"""The user who sent a REST request, with the Kafka clients, producers and registry access for that user's login."""
+"""Identifies the user who sent a REST request. Provides Kafka clients, producers and registry access for that user."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ T = TypeVar("T")
 CALLERS_MAX: Final = 100
 """The maximum number of logins whose producers and schemas are cached.
 
-An evicted login gets new ones at its next request.
+If a login is evicted from the cache, its next request starts with new producers and no cached schemas.
 """
 THREADS_MAX: Final = 256
 """The size of each of the proxy's two thread pools: one for Kafka requests, and one for Schema Registry requests."""
@@ -80,7 +80,7 @@ class Caller:
 
     @property
     def subjects(self) -> Subjects:
-        """The caller's access to the Schema Registry. Raises ApiError if the proxy has none."""
+        """This user's access to the Schema Registry. Raises ApiError if no registry is configured."""
         if self._kept.subjects is None:
             raise ApiError(SERIALIZATION_FAILED, "The proxy has no Schema Registry: set schema.registry.url")
         return self._kept.subjects
@@ -95,8 +95,8 @@ class Caller:
     async def run(self, key: Hashable, work: Callable[[], T], *, uses_registry: bool = False) -> T:
         """Runs blocking work on a thread.
 
-        Only a limited amount of this user's work with the same `key` runs at once. Raises BusyError if the work waits
-        too long for its turn.
+        Each user can run only a limited number of tasks with the same `key` at once. Raises BusyError if the work has
+        to wait too long before it can start.
         """
         executor = self._executors.registry if uses_registry else self._executors.cluster
         return await executor.run(key, work, self.owner)
@@ -125,8 +125,8 @@ class Caller:
     async def _write(self, topic: str, records: Sequence[NewRecord]) -> list[Outcome]:
         """Produces records to a topic, and returns an outcome for each.
 
-        A small write that the broker acknowledges quickly runs on the event loop. Handing it to a thread would double
-        its CPU time.
+        A small write stays on the event loop if the broker acknowledges it quickly. Handing the write to a thread would
+        double its CPU time.
         """
         producers, on_thread = self._kept.producers, self._executors.cluster.on_thread
         producer = producers.pop() if producers else Producer(self._settings.compression)
@@ -147,12 +147,13 @@ class Caller:
 class Body(msgspec.Struct, forbid_unknown_fields=True):
     """The base class of request bodies.
 
-    Unknown fields are rejected, because ignoring a misspelt field could commit offsets or delete records by mistake.
+    Unknown fields are rejected, because a request with a misspelt field could otherwise commit offsets or delete
+    records by mistake.
     """
 
 
 class Call(NamedTuple):
-    """The argument of a blocking REST handler: the request with its body, its user and a Kafka client."""
+    """The argument of a blocking REST handler: the request, its body, the user who sent it, and a Kafka client."""
 
     request: Request
     caller: Caller
@@ -195,7 +196,9 @@ class Callers:
         return Caller(owner, user, self._kept_for(key, header), self._settings, self._executors)
 
     def blocking(self, handler: Callable[[Call], Any]) -> Callable[[Request], Awaitable[Any]]:
-        """Wraps a blocking handler, so that it runs on a thread with one of the caller's clients."""
+        """Wraps a blocking handler, so that it runs on a thread. The handler gets a Kafka client that is logged in as
+        the request's user.
+        """
 
         def run(request: Request, caller: Caller, body: bytes) -> Any:
             with caller.client() as client:

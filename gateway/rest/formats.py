@@ -1,6 +1,6 @@
 """The REST proxy's embedded formats, such as `binary` or `avro`, which say how a key or value appears in JSON.
 
-Pure, except for schema registry lookups.
+This module does no I/O, except for schema registry lookups.
 """
 
 from __future__ import annotations
@@ -81,7 +81,8 @@ def compact(data: bytes | msgspec.Raw) -> bytes:
 def normalize(data: msgspec.Raw) -> bytes:
     """Returns compact JSON in which equal strings and equal decimal numbers are written identically.
 
-    Object members keep their order, as they do in Confluent's proxy and in serializers. Raises SerializationError.
+    The fields of a JSON object keep their order, as they do in Confluent's proxy and in clients' JSON serializers.
+    Raises SerializationError.
     """
     try:
         return msgspec.json.encode(_NORMALIZING.decode(data))

@@ -1,4 +1,4 @@
-"""The proxy's consumer instances. Each handles one request at a time, and stays in its group between requests.
+"""The REST proxy's consumer instances. Each handles one request at a time, and stays in its group between requests.
 
 A consumer borrows a thread only for a heartbeat, a rebalance or a *job*, which is an operation such as a commit or a
 seek. It holds no thread while a request waits for records. One timer schedules the heartbeats of all consumers.
@@ -37,7 +37,7 @@ JOBS_MAX: Final = 100
 JOB_S: Final = 60.0
 """How long a request waits for its consumer instance to respond.
 
-The consumer may be busy with a rebalance, which can wait 45 s for a dead member.
+The consumer may be busy with a rebalance, which can take 45 s if a member has died.
 """
 JOINING_S: Final = 5.0
 """How long a REST request waits for a consumer to join or leave its group.
@@ -60,7 +60,9 @@ class InstanceKey(NamedTuple):
 
 
 class PollSettings(NamedTuple):
-    """The settings with which a consumer instance answers requests for records: format, timeout and minimum size."""
+    """The settings with which a consumer instance answers requests for records: the format, the timeout and the minimum
+    response size.
+    """
 
     format: str
     timeout_ms: int
@@ -90,7 +92,8 @@ class Instance:
         self._jobs: deque[tuple[Callable[[Consumer], Any], Future[Any]]] = deque()
         self._watch: tuple[object, Future[None]] | None = None
         self._is_running = False
-        """Whether `run` is queued or in progress. The flag stays True after the consumer instance has ended."""
+        """Whether `run` is queued or in progress. Once the consumer instance has ended, the flag is always True.
+        """
         self.due_s = self._used_s + idle_s
         """When the consumer instance must next run even if no request arrives, for example to send a heartbeat."""
         self._lock = threading.Lock()
@@ -134,7 +137,7 @@ class Instance:
     async def do(self, job: Callable[[Consumer], T]) -> T:
         """Calls the function `job` with the consumer, and returns its result.
 
-        Raises the function's errors, or ApiError.
+        Raises ApiError, or any exception that `job` raises.
         """
         try:
             async with asyncio.timeout(JOB_S):
@@ -223,7 +226,7 @@ class Instances:
         self._alive: dict[object, tuple[InstanceKey, Instance]] = {}
         """All consumer instances, including deleted ones that are still closing.
 
-        A new instance may already have the name of such a deleted one.
+        A new instance may already have the same name as one that is still closing.
         """
         self._lock = threading.Lock()
         self._workers = Workers("rest-consumer")

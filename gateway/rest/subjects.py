@@ -54,7 +54,8 @@ class Subjects:
         self._chosen: Cache[SchemaSelector, tuple[float, ResolvedSchema]] = Cache(CACHED_CHARACTERS)
 
     def chosen(self, choice: SchemaSelector) -> ResolvedSchema:
-        """Looks up the schema that a produce request selects. A schema that is given as text is registered.
+        """Looks up the schema that a produce request selects. If the request has the schema's text, this also registers
+        the schema.
 
         Raises ApiError or registry errors.
         """

@@ -1,4 +1,4 @@
-"""A thread pool that the proxy's consumers share. It starts threads only when the existing ones are blocked."""
+"""A thread pool that the REST proxy's consumers share. It starts threads only when the existing ones are busy."""
 
 from __future__ import annotations
 

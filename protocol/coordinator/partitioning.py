@@ -1,6 +1,7 @@
 """Hashes group, member and transactional ids with Java's string hash, as Kafka does.
 
-The hash selects the partition of an internal topic, and determines the order of entries in responses.
+The hash decides which partition of an internal topic an id belongs to. It also determines the order of entries in
+responses.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ def java_string_hash(text: str) -> int:
 
 
 class _PartitionCache(dict[str, int]):
-    """Caches the internal topic's partition number for recently used group ids or transactional ids.
+    """A cache that maps recently used group ids or transactional ids to their partition of an internal topic.
 
     Every request to a coordinator needs this lookup, and a cache hit runs no Python code.
     """
@@ -54,8 +55,8 @@ class _PartitionCache(dict[str, int]):
 
 @lru_cache(maxsize=4)
 def partitioner(partitions: int) -> Callable[[str], int]:
-    """Returns a caching function that maps an id to its partition, as `partition_for` does, for a topic with this many
-    partitions.
+    """Returns a cached version of `partition_for`, which takes only the id. `partitions` is the topic's partition
+    count.
     """
     return _PartitionCache(partitions).__getitem__
 

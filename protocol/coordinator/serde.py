@@ -59,7 +59,9 @@ class RecordTypes(NamedTuple):
         return decode(self.keys[record_type], _KEY_VERSION, data, _INT16.size)
 
     def decode_value(self, record_type: int, data: Buffer) -> tuple[Message, int]:
-        """Decodes a record value whose key has the type `record_type`. Returns the value and its version."""
+        """Decodes the value of a record. `record_type` comes from the record's key. Returns the value and its
+        version.
+        """
         version = _read_int16(data, "value")
         cls = self.values[record_type]
         if not cls.SPEC.versions.covers(version):

@@ -1,4 +1,6 @@
-"""Records of `__transaction_state`: one key per transactional id (KIP-98; version 1 of the value with KIP-890)."""
+"""Records of `__transaction_state`: one key per transactional id (KIP-98).
+
+KIP-890 uses version 1 of the value."""
 
 from __future__ import annotations
 
@@ -34,4 +36,4 @@ class TransactionLogValue(Message):
     transaction_start_timestamp_ms: Annotated[int, Int64("0+")] = 0
     client_transaction_version: Annotated[int, Int16("1+", tag=2)] = 0
     last_producer_epoch: Annotated[int, Int16("1+", tag=4)] = -1
-    """The producer's previous epoch, a field added by KAFKA-20357. Apache Kafka 4.4.0 skips it."""
+    """The producer's previous epoch, a field added by KAFKA-20357. Apache Kafka 4.4.0 ignores this field."""

@@ -1,4 +1,4 @@
-"""The status in which a broker reports whether it has applied its cluster file.
+"""A broker's status report on whether it has applied its cluster file.
 
 A cluster file is the input of `barnabas apply`. To get the status, send a DescribeConfigs request that names only
 `APPLY_STATUS_KEY`.
@@ -23,7 +23,7 @@ class ApplyState(StrEnum):
     APPLIED = "applied"
     PENDING = "pending"
     WITHHELD = "withheld"
-    """Some changes in the cluster file were withheld; the rest of the file is applied."""
+    """The cluster file is applied, except for risky changes that need the user's confirmation."""
     FAILED = "failed"
 
     @property

@@ -5,8 +5,8 @@ On a broker's listener, each request carries one call, encoded in MessagePack wi
 `broker/api/handlers/barnabas_backup.py` chooses the handler by that tag. A broker advertises the API only to clients
 that use certain client ids, such as `PRIVATE_CLIENT_ID` in `protocol/apis.py`.
 
-On a controller's listener, the API keeps a node that was restored from a backup from joining the original cluster. Each
-restore has an id, and two nodes exchange these ids when they connect (`broker/network/generations.py`).
+On a controller's listener, the API prevents a restored node from joining the original cluster. Each restore from a
+backup has an id, and two nodes exchange these ids when they connect (`broker/network/generations.py`).
 """
 
 from __future__ import annotations
@@ -36,7 +36,9 @@ class _Tagged(msgspec.Struct):
 
 
 def read_call_tag(call: bytes) -> str:
-    """Returns the type tag of a MessagePack-encoded call of the private API, or an empty string if it has none."""
+    """Returns the type tag of a call to the private API, or an empty string if the call has no tag. `call` is encoded
+    in MessagePack.
+    """
     try:
         return msgspec.msgpack.decode(call, type=_Tagged).type
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):

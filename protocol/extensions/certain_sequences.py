@@ -1,4 +1,5 @@
-"""A tagged field of DescribeProducers that tells a follower which producer sequence numbers it can trust.
+"""A tagged field in the DescribeProducers response. The field tells a follower which producer sequence numbers it can
+trust.
 
 A DescribeProducers response has the last sequence number of each producer, as far as the leader knows. That number can
 be too low. For example, compaction removes a producer's last batch. A broker then copies the compacted log, and later
@@ -30,7 +31,7 @@ class CertainSequences(msgspec.Struct, frozen=True, array_like=True):
 def read_certain_sequences(
     result: DescribeProducersResponse.PartitionResponse, leader_epoch: int
 ) -> dict[int, tuple[int, int]]:
-    """Returns (producer epoch, last sequence number) by producer id, from a leader's DescribeProducers result.
+    """Reads a leader's DescribeProducers result, and returns (producer epoch, last sequence number) by producer id.
 
     A producer is included only if the leader is certain that it knows the producer's last batch. The result is empty if
     the response lacks Barnabas's tagged field `CERTAIN_SEQUENCES`, or is not from `leader_epoch`.

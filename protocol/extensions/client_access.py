@@ -1,4 +1,5 @@
-"""Defines `ClientAccess`, a report on how applications connect to a broker that `barnabas init` has set up.
+"""Defines `ClientAccess`, a report on how applications connect to a broker. The report is meant for brokers that
+`barnabas init` has set up.
 
 The broker returns the report only if a DescribeConfigs request explicitly asks for `CLIENT_ACCESS_KEY`.
 """
@@ -19,15 +20,15 @@ class ClientListener(msgspec.Struct, frozen=True):
     port: int
     bound_port: int
     issuers: tuple[str, ...] = ()
-    """The trusted CA certificates that belong to the listener's certificate chain, in PEM.
+    """The PEM certificates of the trusted CAs that are named in the listener's certificate chain.
 
     `barnabas client` gives them to applications.
     """
     checks_host: bool = True
     """Whether clients should verify the listener's host name. False if the operator has turned that off."""
     takes_passwords: bool = True
-    """Whether an application can log in on this listener over TLS with a SCRAM-SHA-512 password, without a client
-    certificate.
+    """Whether an application can log in on this listener with only a SCRAM-SHA-512 password. This means that the
+    listener uses TLS, but requires no client certificate.
     """
 
 
@@ -37,8 +38,8 @@ class RegistryStatus(msgspec.Struct, frozen=True):
     is_customized: bool = False
     """Whether the schema registry has connection settings of its own.
 
-    That is the case if the registry requires client certificates, or if its certificate or network interface differs
-    from the node's.
+    That is the case if the registry has its own `ssl.client.auth` setting, or if its key store or network interface
+    differs from the node's.
     """
     is_running: bool = False
     is_failing: bool = False

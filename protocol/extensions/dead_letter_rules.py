@@ -11,5 +11,5 @@ DEAD_LETTER_RULES_KEY: Final = "barnabas.dead.letter.rules"
 """The DescribeConfigs key that returns two of the broker's settings: the name prefix of dead letter topics, and whether
 these topics are created automatically.
 
-The key must be the only one in the request, and needs no ACL.
+A request for this key must name no other key, and needs no ACL.
 """

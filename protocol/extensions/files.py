@@ -1,7 +1,7 @@
 """The names of the files that Barnabas adds to log directories, to the folders of logs, and to object stores.
 
-Beside the partitions' folders, Barnabas adds only plain files. Apache Kafka ignores unknown files in a log directory,
-but refuses to start if it finds an unknown folder.
+At the top level of a log directory, Barnabas adds only plain files. Apache Kafka ignores unknown files in a log
+directory, but refuses to start if it finds an unknown folder.
 """
 
 from typing import Final
@@ -17,9 +17,9 @@ REPAIR_ARCHIVE_PREFIX: Final = "fsck-"
 BACKUP_STORE: Final = "backup-store"
 TIERED_STORE: Final = "tiered-store"
 TIERED_STORE_ID_PREFIX: Final = ".barnabas-store-"
-"""The prefix of a marker file's name. The cluster id follows the prefix.
+"""The name prefix of a file that identifies which object store is used for tiered storage.
 
-The marker file identifies the object store that tiered storage uses.
+The rest of the name is the cluster id.
 """
 RUN_STATE: Final = "barnabas-run.json"
 SEGMENT_MANIFEST: Final = "barnabas-segments"
@@ -34,10 +34,11 @@ HISTORY_EXPORT: Final = "kept-history.export"
 DAMAGED_METADATA_PREFIX: Final = "damaged-metadata-"
 REPLACED_SEGMENT_SUFFIX: Final = "replaced.deleted"
 COMMITTED_METADATA_END: Final = ".barnabas-committed"
-"""The file in the metadata log's folder that stores a lower bound of the committed offset.
+"""The name of the file that stores a lower bound of the metadata log's committed offset. The file is in that log's
+folder.
 
-The name begins with a dot for the sake of rsync, which copies files in name order. So rsync copies this file first, and
-the segments later. Even if the node is running, the copied segments then have all records below the stored offset.
+rsync copies files in name order. The name begins with a dot, so that rsync copies this file before the segments. Even
+if the node is running, the copied segments then have all records below the stored offset.
 """
 REMOVED_TOMBSTONES: Final = "barnabas-removed-tombstones"
 LEFTOVER_PREFIX: Final = "leftover-"

@@ -1,4 +1,4 @@
-"""A tagged field of BrokerHeartbeat, in which a broker lists its full log directories by id."""
+"""A tagged field of BrokerHeartbeat, in which a broker lists the ids of the log directories whose disk is full."""
 
 from __future__ import annotations
 

@@ -1,8 +1,9 @@
 """Two tagged fields of ListGroups, both about groups whose unread records have waited too long.
 
-- GROUP_BACKLOGS: a client asks for these groups. The request has a `LagQuery`, and the response a list of `Backlog`.
+- GROUP_BACKLOGS: a client asks for a list of such groups. The request has a `LagQuery`, and the response has a list of
+  `Backlog`.
 - WATCHED_GROUPS: a group coordinator tells another broker which groups consume steadily and which are stuck. The
-  request has a `WatchedShards`. This state then survives a change of coordinator.
+  request has a `WatchedShards`. That information then survives a change of coordinator.
 """
 
 from __future__ import annotations
@@ -23,11 +24,11 @@ class BacklogKind(StrEnum):
     """Why a group's unread records have waited too long.
 
     `barnabas doctor` uses each value as the kind of a finding. The values are ordered by priority, lowest first. If a
-    group has different problems in different partitions, the group is reported with the value of the highest priority.
+    group has different problems in different partitions, only the problem with the highest priority is reported.
     """
 
     UNDECIDED = "undecided"
-    """The group coordinator has too few samples of the group's lag to rule out a problem."""
+    """The group coordinator cannot tell yet whether the group has a problem, because there are too few lag samples."""
     TOO_SLOW = "group-too-slow"
     QUEUE_TOO_SLOW = "queue-too-slow"
     WITHOUT_COMMIT = "group-without-commit"
@@ -62,8 +63,8 @@ class Stall(msgspec.Struct, frozen=True):
 
         The result is `waited_s` plus the time that has passed since the stall was detected at `found_ms`.
 
-        `now_ms` can be earlier than `found_ms`, if the clock is behind after a reboot or on another machine. The result
-        is then just `waited_s`, because a smaller value could make the group look as if it were no longer stuck.
+        `now_ms` can be earlier than `found_ms`, if `found_ms` was measured before a reboot or on another machine. The
+        result is then just `waited_s`, because a smaller value could make the group look as if it were no longer stuck.
         """
         return self.waited_s + max(0, now_ms - self.found_ms) / 1000
 
@@ -80,12 +81,12 @@ class WatchedTopic(msgspec.Struct, frozen=True, omit_defaults=True):
 
     For example, two services share one group id but read different topics. Each topic then has its own members.
 
-    A rolling deployment can briefly look the same. So this field changes only after the new state has lasted for
-    several times the cluster-wide lag limit.
+    Subscriptions can also differ briefly during a rolling deployment. So this field changes only after a change of
+    subscriptions has lasted for several times the cluster-wide lag limit.
     """
 
 
 WatchedGroup = dict[str, WatchedTopic]
 """The lag monitor's state for one group, by topic name."""
 WatchedShards = dict[int, dict[str, WatchedGroup]]
-"""The lag monitor's state for all groups, by partition of `__consumer_offsets` and then by group id."""
+"""The lag monitor's state for all groups, as {partition of `__consumer_offsets`: {group id: state}}."""

@@ -13,8 +13,8 @@ import msgspec
 class Progress(StrEnum):
     """Whether a consumer group keeps up with the records that are written to its topics.
 
-    The values are ordered by priority, lowest first. If a group's partitions have different values, the group is
-    reported with the value of the highest priority.
+    The values are ordered by priority, lowest first. If a group's partitions have different values, the group as a
+    whole gets the highest-priority value.
     """
 
     NO_MEMBERS = "no members"
@@ -56,7 +56,7 @@ class TimeLag(msgspec.Struct, frozen=True, gc=False):
     retention_used: float = 0.0
     """How close the oldest unread record is to deletion, as a fraction of the topic's retention limit.
 
-    It is 0 if the group is not active.
+    It is 0 if the group has neither members nor a recent commit in the partition.
     """
 
 
@@ -70,7 +70,7 @@ class GroupLag(msgspec.Struct, kw_only=True, omit_defaults=True):
     `retention_used`).
     """
     unmeasured: str | None = None
-    """A partition of the group whose lag could not be sampled several times in a row. None if there is none."""
+    """A partition in which several consecutive attempts to sample the group's lag have failed, if any."""
     has_verdict: bool = False
     """Whether the group coordinator itself monitors this group for records that stay unread for too long.
 

@@ -13,10 +13,12 @@ from __future__ import annotations
 from typing import Final
 
 HISTORY_OFFSETS: Final = 1 << 40
-"""Metadata log offsets are divided into ranges of this size, and each range stands for one history.
+"""Metadata log offsets are divided into ranges of this size, so that diverged versions of the log (histories) can be
+told apart by their ranges.
 
-`barnabas keep-history` chooses between diverged metadata logs, and moves the chosen log to a new range. A restore from
-backup also makes the offsets jump, but only by `METADATA_OFFSET_GAP`. A thousand such jumps fit in one range.
+`barnabas keep-history` chooses between diverged metadata logs, and makes the chosen log's offsets jump to a new range.
+A restore from backup also makes the offsets jump, but only by `METADATA_OFFSET_GAP`. A thousand such jumps fit in one
+range.
 """
 _RANGES_PER_CHOICE: Final = 16
 
@@ -32,8 +34,8 @@ def count_choices(offset: int) -> int:
 def compute_next_start(end_offset: int, node_rank: int) -> int:
     """Returns the offset to which `barnabas keep-history` moves the end of a metadata log.
 
-    Metadata offsets are divided into ranges of `HISTORY_OFFSETS`, and the log jumps to a later range. The new range
-    depends on `node_rank`, the node's position in a list of all nodes. So if the operator runs the command on two
+    Metadata offsets are divided into ranges of size `HISTORY_OFFSETS`, and the log jumps to a later range. The new
+    range depends on `node_rank`, the node's position in a list of all nodes. So if the operator runs the command on two
     nodes, their logs jump to different ranges and can be told apart. However, the ranges can be the same if the two
     ranks differ by a multiple of `_RANGES_PER_CHOICE`.
     """

@@ -1,6 +1,6 @@
 """What brokers and controllers exchange and store in order to recover from the loss of unsynced records.
 
-These structs are encoded as arrays, so a later release may only append fields, with defaults.
+The structs in this module are encoded as arrays, so a later release may only append fields, with defaults.
 """
 
 from __future__ import annotations
@@ -15,7 +15,8 @@ LOG_RECOVERY_FEATURE: Final = "barnabas.log.recovery"
 """The feature name that a broker lists in its registration to show that it supports Barnabas's recovery from the loss
 of unsynced records.
 
-Any controller stores the name with the registration. The feature never gets a finalized level.
+Every controller stores the name with the registration, even if it does not know the feature. The feature never gets a
+finalized level.
 """
 RECOVERY_STATUS_KEY: Final = "barnabas.recovery.status"
 """The DescribeConfigs key whose value is a `RecoveryStatus` in JSON.
@@ -43,7 +44,7 @@ class IntactLogs(msgspec.Struct, frozen=True, array_like=True):
 
 
 class LogReport(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A broker's report of where its replica's log ended when `leader_epoch` began.
+    """A broker's report on one of its replicas: the log end offset at the start of `leader_epoch`.
 
     `last_epoch` is the leader epoch of the log's last record.
     """
@@ -54,10 +55,10 @@ class LogReport(msgspec.Struct, frozen=True, array_like=True, gc=False):
     last_epoch: int
     end_offset: int
     epochs: tuple[tuple[int, int], ...] = ()
-    """The log's last leader epochs with their start offsets, oldest first."""
+    """The log's most recent leader epochs, as (epoch, start offset) pairs in ascending order."""
     suspect_end: int = UNKNOWN
-    """Where the log probably ends, if the offset or leader epoch of its last, unsynced batch seems damaged. UNKNOWN if
-    nothing seems damaged.
+    """The log's probable true end offset. This is set only if the log's last batch is unsynced, and its offset or
+    leader epoch seems damaged. Otherwise the value is UNKNOWN.
 
     For example, a flipped bit can make the last batch start at offset 1124 instead of 100. The log then seems 1024
     records longer than it is. This field is `end_offset` minus that gap.
@@ -110,7 +111,7 @@ class PendingElection(msgspec.Struct, frozen=True, array_like=True, gc=False):
     is_chosen: bool = False
     """Whether `barnabas keep-history` has chosen the replica to elect.
 
-    That command keeps the log of the chosen replica only, so the other replicas start with empty logs.
+    That command keeps only the chosen replica's log. The other replicas start with empty logs.
     """
 
 

@@ -1,4 +1,4 @@
-"""The causes for which a group rejects a member, and what to change for each.
+"""Texts that explain why a group has rejected a member, and how to fix each cause.
 
 The node's log, `explain group` and `doctor` all use these texts. A broker sends a cause as a string, so a later release
 can add causes.
@@ -84,9 +84,10 @@ _TEXTS: Final[dict[str, tuple[str, str]]] = {
     MemberCause.INVALID_TOPOLOGY: ("its Streams topology is invalid ({detail})", "correct the topology"),
     MemberCause.INVALID_REQUEST: ("its request is invalid ({detail})", "correct that setting in the application"),
 }
-"""The (reason, remedy) message templates for each cause of a rejected member.
+"""The (reason, remedy) message templates for each `MemberCause`.
 
-In them, `{name}` is the rejected value, and `{detail}` comes from the coordinator.
+In the templates, `{name}` is the member's offending setting, such as its instance id, and `{detail}` comes from the
+coordinator.
 """
 _OF_LATER_RELEASE: Final = ("{cause} {name} {detail}", "the log of the group's coordinator says what to change")
 

@@ -4,7 +4,7 @@ A broker reports two things: the state of its own disks, and whether it can reac
 `HealthReport` in each heartbeat. If any broker is impaired, the heartbeat response names one impaired broker,
 preferably the heartbeat's sender.
 
-With the DescribeConfigs key `HEALTH_STATUS_KEY`, tools can get a broker's report and learn which broker is impaired.
+Tools can request `HEALTH_STATUS_KEY` with DescribeConfigs to get a broker's report and learn which broker is impaired.
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ from typing import Final
 import msgspec
 
 HEALTH_FEATURE: Final = "barnabas.health"
-"""The feature name that a broker lists in its registration to allow its peers to probe its listeners.
+"""The name of the feature that allows other nodes to probe a broker's listeners.
 
-Brokers that do not list it are never probed.
+A broker is probed only if its registration lists this feature.
 """
 HEALTH_STATUS_KEY: Final = "barnabas.health.status"
 """The DescribeConfigs key whose value is a `HealthStatus` in JSON."""
@@ -50,11 +50,11 @@ class DiskHealth(msgspec.Struct, frozen=True, omit_defaults=True):
     def is_hung(self, after_ms: int = FAULT_AFTER_MS) -> bool:
         """Whether the disk counts as hung, because a write or sync has been pending for too long.
 
-        There are two limits:
+        The time limit depends on the disk's other work:
 
         - If no other sync finishes while the operation is pending, the limit is `after_ms`.
-        - Otherwise the limit is several times as long. The disk is evidently working, and the operation may just have a
-          gigabyte to write.
+        - Otherwise the limit is several times as long. The disk is evidently working, and the operation may be slow
+          only because it has a gigabyte to write.
         """
         return self.stalled_ms >= after_ms or self.pending_ms >= _BUSY_DISK_FACTOR * after_ms
 
@@ -80,8 +80,8 @@ class ListenerHealth(msgspec.Struct, frozen=True, omit_defaults=True):
     def should_be_reachable(self) -> bool:
         """Whether a failure to reach this listener indicates a fault.
 
-        The result is False for a client listener that this node has never reached. In many networks, nodes have no
-        route to each other's client listeners.
+        The result is False if this is a client listener and has never been reached from this node. In many networks,
+        nodes have no route to each other's client listeners.
         """
         return self.was_reached or self.role != ListenerRole.CLIENTS
 
@@ -92,7 +92,7 @@ class HealthReport(msgspec.Struct, frozen=True, omit_defaults=True):
     responsive_ms: int = 0
     """How long the node has been responsive without interruption.
 
-    The time restarts at 0 when the event loop stalls, or when the node falls behind in accepting connections.
+    This value is reset to 0 when the event loop stalls, or when the node falls behind in accepting connections.
     """
 
 
@@ -114,9 +114,9 @@ class HealthStatus(msgspec.Struct, frozen=True, omit_defaults=True):
 def find_listeners_lost_by_all(reports: Iterable[HealthReport]) -> set[str]:
     """Returns the names of the client listeners for which every probe between nodes has failed.
 
-    For example, the nodes probe each other's listener EXTERNAL, and every probe fails. The likely cause is a firewall
-    that admits only applications, so the failures do not show that any node is faulty. A name is returned only if the
-    probes went to at least two different nodes.
+    For example, suppose that the nodes probe each other's EXTERNAL listener, and every probe fails. The likely cause is
+    a firewall that admits only applications, so the failures do not show that any node is faulty. A name is returned
+    only if the probes went to at least two different nodes.
     """
     probes = [each for report in reports for each in report.listeners if each.role == ListenerRole.CLIENTS]
     nodes: dict[str, set[int]] = {}
@@ -127,10 +127,10 @@ def find_listeners_lost_by_all(reports: Iterable[HealthReport]) -> set[str]:
 
 
 def without_listeners_lost_by_all(reports: Mapping[int, HealthReport]) -> dict[int, HealthReport]:
-    """Returns copies of the health reports, without the client listeners that are unreachable on every node.
+    """Returns copies of the health reports, without the client listeners for which every probe has failed.
 
-    If the listener EXTERNAL cannot be reached on any node, a firewall is the likely cause. So the failed probes do not
-    show that a node is faulty.
+    For example, if no node's EXTERNAL listener can be reached, a firewall is the likely cause. So the failed probes do
+    not show that a node is faulty.
     """
     lost = find_listeners_lost_by_all(reports.values())
     if not lost:

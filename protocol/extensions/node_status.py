@@ -3,7 +3,7 @@ Barnabas-specific key.
 
 The request handler (`broker/api/handlers/node_status.py`) and `doctor` both use these declarations. `make docs` also
 lists them in this package's README.md. `broker/node/status_sources.py` says where each value comes from. A status of
-type `str` is sent unchanged, and any other type as JSON.
+type `str` is sent unchanged. A status of any other type is sent as JSON.
 """
 
 from __future__ import annotations
@@ -305,7 +305,7 @@ START_SCRUB: Final = Status(
     overflow=Overflow.REFUSE,
 )
 REMOTE_CALLS: Final[tuple[Status[Any], ...]] = (DEAD_LETTER_RULES, TIERED_PARTITIONS, VERIFY_TIERED, START_SCRUB)
-"""The DescribeConfigs keys that act as remote calls instead of just returning a status.
+"""The DescribeConfigs keys that make the broker run an operation (a remote call), rather than just return a status.
 
 The handler has separate code for each key. These keys remain for compatibility with earlier releases; a new remote call
 belongs in the private API (`backup_api.py`).

@@ -39,15 +39,15 @@ class RecopyLog(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     is_chosen: bool = False
     """Whether the operator has chosen to keep the current leader's replica, with `barnabas cluster keep-replica`.
 
-    Any broker that receives this flag stores the choice. With this flag, `starts` also applies to the leader: it makes
-    the leader compare its log with the segments in tiered storage.
+    Any broker that receives this flag stores the choice. If the leader receives both this flag and `starts`, it
+    compares its log with the segments in tiered storage.
     """
     discards: bool = False
     """Whether the operator has allowed records to be discarded, by passing `--discard` to `barnabas cluster
     keep-replica`.
 
-    The flag has two meanings. Without `is_chosen`, it means `lets_reassignment_delete_log`. With `is_chosen`, it means
-    `lets_leader_skip_saving`. Brokers read these two properties instead of the flag.
+    Without `is_chosen`, the flag makes `lets_reassignment_delete_log` true. With `is_chosen`, it makes
+    `lets_leader_skip_saving` true. Brokers read these two properties instead of the flag.
     """
 
     @property
@@ -55,8 +55,8 @@ class RecopyLog(msgspec.Struct, frozen=True, kw_only=True, tag=True):
         """Whether the broker may delete its log when a reassignment moves the replica to another broker.
 
         Normally a broker does not delete a log that is known to differ from another replica, because the operator may
-        still want the log's records. This call can lift that protection, but only while the partition's leader epoch is
-        `leader_epoch`.
+        still want the log's records. A `RecopyLog` call can lift that protection, but only while the partition's leader
+        epoch is `leader_epoch`.
         """
         return self.discards and not self.is_chosen
 
@@ -100,7 +100,7 @@ class RecopyReply(msgspec.Struct, frozen=True, kw_only=True):
     both, and leaves this False.
     """
     wrong_offsets: tuple[OffsetRange, ...] = ()
-    """The offset ranges in which tiered storage has different records than the leader."""
+    """The offset ranges in which the records in tiered storage differ from the leader's records."""
     unchecked_offsets: tuple[OffsetRange, ...] = ()
     """The offset ranges in which the leader could not compare its log with tiered storage, because one of the two was
     unreadable.

@@ -1,6 +1,6 @@
 """A broker's report of the requests that it has recently rejected, and of the data that it has dropped.
 
-A client gets the report through DescribeConfigs, and must ask for the config name `REFUSALS_KEY` explicitly.
+A client gets the report through DescribeConfigs, by explicitly requesting the key `REFUSALS_KEY`.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from protocol.errors import ErrorCode
 REFUSALS_KEY: Final = "barnabas.refusals.status"
 """The DescribeConfigs key whose value is a list of `Refusal` in JSON.
 
-The value is null unless the caller has Alter on the cluster.
+The value is null unless the caller has the Alter permission on the cluster.
 """
 NAME_CHARACTERS_MAX: Final = 255
 """The length to which names are truncated in the report of a rejected request."""
@@ -43,15 +43,15 @@ class RefusalKey(msgspec.Struct, frozen=True, omit_defaults=True):
     name: str = ""
     """The name of the topic or other resource that the rejected request concerned.
 
-    The kind MEMBER, for a rejected group member, is a special case. The field then describes the member: it holds the
-    member's assignors, instance id or group type, depending on `cause`.
+    For the kind MEMBER, this field instead describes the rejected group member. It holds that member's assignors,
+    instance id or group type, depending on `cause`.
     """
     group: str = ""
     """The id of the group that this report is about, if any. Some examples, by kind:
 
     - MEMBER: the group that has rejected a member.
     - EXPIRED: the group whose unread records or committed offsets have expired.
-    - JOBS_DROPPED and JOBS_FAILING: the share group that has failed to process records of the topic `name`.
+    - JOBS_DROPPED and JOBS_FAILING: the share group that has failed to process records. `name` is the records' topic.
     """
     resource: ResourceType = ResourceType.TOPIC
     """The type of the resource that `name` refers to.
@@ -70,8 +70,8 @@ class RefusalKey(msgspec.Struct, frozen=True, omit_defaults=True):
     is_uncertain: bool = False
     """For the kind EXPIRED: whether the report may be a false alarm.
 
-    EXPIRED reports that retention has deleted records before a group consumed them. The broker cannot always be sure of
-    that, because the consumers may have fetched the records before the deletion.
+    EXPIRED reports that retention has deleted records before a group consumed them. The report is a false alarm if the
+    consumers had fetched the records, but had not committed their offsets yet.
     """
     cause: str = ""
     """For the kind MEMBER: why the group rejected the member, as a `MemberCause` (member_refusals.py)."""
@@ -102,15 +102,18 @@ class Refusal(msgspec.Struct, frozen=True, omit_defaults=True):
     is_client_working: bool = False
     """Whether an access denial is harmless, because the client works in spite of it.
 
-    This is True if only a metadata lookup was denied, and the same client has recently produced or fetched records.
+    This is True if the denied request was just a metadata lookup, and the same client has recently produced or fetched
+    records.
     """
     scram_iterations: dict[str, int] | None = None
     """For a failed login: the iteration count of each of the user's SCRAM credentials, by mechanism name.
 
-    Empty if the user has no SCRAM credentials, as with a PLAIN user. None if the broker runs release 0.5.
+    Empty if the user has no SCRAM credentials, as with a PLAIN user. None if the broker runs release 0.5, which does
+    not report these counts.
     """
     detail: str = ""
     """More information on why a group has rejected a member.
 
-    This is either the value with which the member's setting conflicts, or the coordinator's error message.
+    This is either the coordinator's error message, or a value that conflicts with the member's settings, such as the
+    other members' assignors.
     """

@@ -12,7 +12,7 @@ A broker keeps reporting a difference, also after a restart, until one of these 
 - The differing replica is gone. It is not enough that its broker is unreachable.
 
 The broker then compares the rest of the log, and either reports the next difference or stops reporting the partition.
-While a broker reports a difference, it also reports the data safeguard `replicas-differ` (see `safeguards.py`).
+While a broker reports a difference, it also reports the safeguard `replicas-differ` as active (see `safeguards.py`).
 """
 
 from __future__ import annotations
@@ -33,16 +33,15 @@ class ReplicaDifference(msgspec.Struct, frozen=True, kw_only=True):
     topic_id: str
     """The topic id in Kafka's text form (base64)."""
     offset: int
-    """The first offset at which the broker has found different records in the replicas. Later offsets may differ
-    too.
-    """
+    """The first offset at which the reporting broker has found different records in the replicas. Later offsets may
+    differ too."""
     sides: tuple[tuple[int, ...], ...]
     """The brokers, grouped by which record their replica has at `offset`.
 
     For example, ((1, 2), (3,)) means that brokers 1 and 2 agree, and broker 3 differs.
 
-    The groups are sorted. There are at least two, and one of them includes the reporting broker. A replica that could
-    not be compared is left out.
+    Each inner tuple is a *side*. The sides are sorted. There are at least two sides, and one of them includes the
+    reporting broker. A replica that could not be compared is left out.
     """
     found_ms: int = 0
     compared_offset: int | None = None

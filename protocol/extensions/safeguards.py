@@ -1,11 +1,11 @@
-"""The data safeguards of a broker, which Kafka's protocol has no fields for.
+"""The format in which a broker reports its data safeguards. Kafka's protocol has no fields for them.
 
 A node destroys or skips data only if it has proof that this is correct. The information for that proof may be missing,
 damaged or contradictory. The node then keeps the data, and suspends only the activity that depends on the information.
 This state is called an active *safeguard*.
 
 A broker reports its active safeguards as a read-only entry in its own DescribeConfigs result, which any Kafka client
-can read. Apache Kafka ignores the key.
+can read. Apache Kafka ignores a request for this entry.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ import msgspec
 SAFEGUARDS_KEY: Final = "barnabas.safeguards.status"
 """The DescribeConfigs key whose value is a JSON list of `Safeguard`.
 
-The entry exists only while a safeguard is active. An active safeguard means that the broker has suspended some activity
-to protect data.
+The key is present only while a safeguard is active. An active safeguard means that the broker has suspended some
+activity to protect data.
 """
 
 
@@ -70,7 +70,9 @@ class Blockage(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 class Safeguard(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     reason: str
-    """Why the broker has suspended an activity to protect data: a `Reason`, or a value from a later release."""
+    """Why the broker has suspended an activity to protect data. This is a `Reason`, unless the broker runs a later
+    release with new reasons.
+    """
     subject: str
     """The partition, folder or setting that the safeguard concerns.
 
@@ -80,4 +82,6 @@ class Safeguard(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Says which information is missing or contradictory, and what the broker has stopped doing as a result."""
     blockage: Blockage | None = None
     others: int = 0
-    """How many more safeguards with the same reason were omitted from the list that the broker reports."""
+    """The number of other active safeguards that have the same reason, but that the broker has left out of its
+    report.
+    """

@@ -1,6 +1,6 @@
 """The resources that a broker has been short of.
 
-A broker returns this status only if a DescribeConfigs request names its key.
+A broker returns this status only if a DescribeConfigs request asks for SATURATION_STATUS_KEY.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ import msgspec
 SATURATION_STATUS_KEY: Final = "barnabas.saturation.status"
 """The DescribeConfigs key whose value is a `SaturationStatus` in JSON.
 
-Only a caller with Alter on the cluster gets the users' names.
+The user names in `Saturation.users` are shown only to a caller with the Alter permission on the cluster.
 """
 
 

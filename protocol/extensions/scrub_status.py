@@ -1,6 +1,7 @@
 """The state of a broker's scrubber, which checks the logs for damage.
 
-A broker returns this status only if a DescribeConfigs request names its key.
+A broker returns this status only if a DescribeConfigs request asks for the key `SCRUB_STATUS_KEY`, or for a key that
+starts a scrub.
 """
 
 from __future__ import annotations
@@ -14,12 +15,13 @@ SCRUB_STATUS_KEY: Final = "barnabas.scrub.status"
 SCRUB_START_KEY: Final = "barnabas.scrub.start."
 """The prefix of the DescribeConfigs key that starts a scrub and returns its `ScrubStatus`.
 
-The rate in bytes per second follows the prefix, with 0 for no limit. The caller needs Alter on the cluster.
+The rest of the key is the scrub's rate limit in bytes per second, or 0 for no limit. The client needs the Alter
+permission on the cluster.
 """
 DEBUGGING_REPLICA_ID: Final = -2
 """The replica id with which brokers fetch records for a repair.
 
-Barnabas requires only ClusterAction for that; Apache Kafka requires Read on the topic.
+Barnabas requires only the ClusterAction permission for such a fetch. Apache Kafka requires Read on the topic.
 """
 
 
@@ -65,7 +67,7 @@ class ScrubStatus(msgspec.Struct, frozen=True, kw_only=True):
     def log_holes(self) -> int:
         """The number of holes (ranges of lost offsets) in the logs, excluding differences between replicas.
 
-        Show users this count, and not `holes`. The remedies for holes discard records, and must not be applied to
-        replicas that merely differ.
+        Show this count to users instead of the field `holes`, which includes the differences. The remedies for holes
+        discard records, and must not be applied to replicas that merely differ.
         """
         return self.holes - self.differences

@@ -33,7 +33,7 @@ class ReadSeries(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     with_groups: bool = False
     with_node: bool = False
     name: str | None = None
-    """The name of the only topic or group to return; None for all."""
+    """If set, only the topic or group with this name is returned. None requests all of them."""
 
 
 class NodeValues(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -56,7 +56,7 @@ class TopicValues(NamedTuple):
     bytes_written: float
     bytes_read: float
     size_bytes: float
-    """The total size of the topic's partitions that the broker leads.
+    """The total size of the topic, counting only the partitions that the broker leads.
 
     NaN if leaders have just moved, or a partition has no leader.
     """
@@ -68,18 +68,20 @@ class GroupValues(msgspec.Struct, frozen=True, array_like=True, gc=False):
     `lags` has each group's highest lag in the interval. `waited_s` is the longest time for which any group has left a
     record unread.
 
-    The lags are listed by group, because two brokers may report the same group. A client that adds up the lags from all
-    brokers can then count each group only once.
+    Two brokers may report the same group. So the lags are listed by group, and a client that adds up the lags from all
+    brokers can avoid counting a group twice.
     """
 
     indexes: bytes
-    """The groups that have a lag, as little-endian 16-bit indexes into `SeriesReply.groups`."""
+    """The groups whose lag is not zero, as little-endian 16-bit indexes into `SeriesReply.groups`."""
     lags: bytes
     """The lag of each group in `indexes`, as little-endian 32-bit floats."""
     lower_bounds: bytes
-    """The indexes of the groups whose total lag is only a lower bound, because the lag in some partition is unknown."""
+    """The groups whose total lag is only a lower bound, because the lag in some partition is unknown. They are encoded
+    as in `indexes`.
+    """
     other_lag: float
-    """The total lag of all groups without their own time series."""
+    """The total lag of the groups that have no time series of their own."""
     waited_s: float
     is_lag_lower_bound: bool
     is_wait_lower_bound: bool
@@ -95,8 +97,8 @@ class SeriesPoint(msgspec.Struct, kw_only=True, array_like=True, gc=False):
     has_sizes: bool
     """Whether the broker measured the topic sizes at the end of this point's interval.
 
-    If this is False, the sizes may be outdated, and a client must leave them out of a sum over all brokers. Otherwise a
-    partition with a new leader could be counted twice: at its old leader and at its new leader.
+    If this is False, the sizes may be outdated, and a client must leave them out of a sum over all brokers. With
+    outdated sizes, the sum could count a partition twice: at its old leader and at its new leader.
     """
     brokers: tuple[int, ...]
     """The ids of the brokers that were registered during the point's interval."""
@@ -119,24 +121,24 @@ class SeriesPoint(msgspec.Struct, kw_only=True, array_like=True, gc=False):
 class SeriesReply(msgspec.Struct, kw_only=True):
     step_ms: int
     newest: int
-    """The `SeriesPoint.number` of the point that contains the latest sample.
+    """The `SeriesPoint.number` of the newest time series point, whose interval includes the latest sample.
 
     It is set even if the broker has no data for that point.
     """
     next_sample_in_ms: int
     recorded_samples: int
-    """The age of the broker's oldest time series point, counted in sampling intervals. Points of every resolution are
-    considered.
+    """How far back the broker's time series reach, as a number of sampling intervals. This is the age of the oldest
+    point at any resolution.
     """
     intact_since_ms: int = 0
-    """The time from which the broker still has every time series point that it has recorded.
+    """The broker still has every time series point that it has recorded since this time.
 
     A gap after this time means that the broker was down. A gap before this time can also mean that the points were
     lost.
     """
     is_loading: bool = False
-    """Whether the broker is still loading the points that it recorded before its last restart. If so, the reply lacks
-    those points.
+    """Whether the broker is still loading the time series points that it recorded before its last restart. If so, the
+    reply lacks those points.
     """
     has_reached_limit: bool = False
     """Whether the broker has reached its limit of time series.
@@ -147,7 +149,7 @@ class SeriesReply(msgspec.Struct, kw_only=True):
     """Whether the request was denied for lack of the Describe permission.
 
     A request that sets `with_node` needs Describe on the cluster. A request that sets `name` needs Describe on the
-    topics or group involved.
+    named topic or group. For a group, it also needs Describe on the group's topics.
     """
     withholds_groups: bool = False
     """Whether a group was left out of the reply only because the group reads a topic that the caller may not

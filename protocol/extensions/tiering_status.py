@@ -1,4 +1,4 @@
-"""The state of a broker's tiered storage, which Kafka's protocol has no fields for.
+"""The state of a broker's tiered storage. Kafka's protocol has no fields for this state.
 
 A client asks for this state with DescribeConfigs on the broker, using the config keys in this module. The broker
 responds with read-only entries, which any Kafka client can read. Apache Kafka ignores these config keys.
@@ -19,15 +19,15 @@ A broker without tiered storage has no such entry.
 PARTITIONS_KEY: Final = "barnabas.tiered.status.partitions"
 """The DescribeConfigs key that lists the tiered partitions which the broker leads.
 
-It must be the only key in the request. The response has one config entry per partition, with a `TieredPartition` in
-JSON. The broker splits these entries among several elements of the response's `results`, so a client must read all
-elements.
+It must be the only key in the request. The response has one config entry per partition. Each entry's value is a
+`TieredPartition` in JSON. The broker splits these entries among several elements of the response's `results`, so a
+client must read all elements.
 """
 VERIFY_KEY: Final = "barnabas.tiered.verify."
 """The prefix of the DescribeConfigs key that makes a partition's leader verify some remote segments.
 
-`TOPIC:PARTITION:OFFSET` follows the prefix and says where to start. This key must be the only one in the request. The
-response has a `VerifiedPart` in JSON under the same key.
+The prefix is followed by `TOPIC:PARTITION:OFFSET`, the position at which to start verifying. This key must be the only
+one in the request. The response has a `VerifiedPart` in JSON under the same key.
 """
 
 
@@ -36,12 +36,14 @@ class TieredPartition(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     partition: int
     local_start_offset: int
     remote_bytes: int | None = None
-    """The size of the remote segments before compression; None while their metadata is loading."""
+    """The total size that the remote segments had on the local disk, before any compression for the upload. None while
+    their metadata is loading.
+    """
     lag_bytes: int = 0
     """The size of the closed segments that have not been copied to the object store yet."""
     stalled_ms: int = 0
-    """How long the copying of segments to the object store has made no progress, although a segment is waiting to be
-    copied.
+    """How long the partition has been waiting for a segment to be copied to the object store. The time starts when a
+    segment becomes due, and is reset whenever a copy finishes.
     """
     cause: str = ""
     """Why the copying of segments to the object store makes no progress, if the cause is known."""
@@ -66,4 +68,6 @@ class VerifiedPart(msgspec.Struct, frozen=True):
     segments: int
     unreadable: list[UnreadableRange]
     next_offset: int | None
-    """The offset at which the verification of remote segments continues. None if the verification is complete."""
+    """The offset at which the client's next request should continue verifying remote segments. None if the verification
+    is complete.
+    """

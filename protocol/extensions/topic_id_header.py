@@ -1,4 +1,4 @@
-"""The record header that carries the topic id of a committed offset.
+"""The header that carries the topic id in an offset commit record.
 
 OffsetCommitValue has a field for the topic id only from version 4 on, but tools such as CMAK and Burrow cannot read
 version 4. So when the value is written in an older version, the 16-byte id goes into a record header instead. The

@@ -1,8 +1,9 @@
-"""Private calls between transaction coordinators and partition leaders, used to recover after a loss of records.
+"""Barnabas-specific calls between transaction coordinators and partition leaders, used to recover after a loss of
+records.
 
-A call is a tagged field in a WriteTxnMarkers request without markers. The reply is a tagged field in the response.
-Calls go only to brokers that have registered `LOG_RECOVERY_FEATURE`. A call names each partition together with its
-leader epoch, as known to the sender. The call fails if the receiver knows a different epoch.
+A call is sent as a tagged field in a WriteTxnMarkers request that has no markers. The reply is a tagged field in the
+response. Calls go only to brokers that have registered `LOG_RECOVERY_FEATURE`. A call names each partition together
+with its leader epoch, as known to the sender. The call fails if the receiver knows a different epoch.
 
 This module also defines `Commit`, which identifies the records of a committed transaction.
 """

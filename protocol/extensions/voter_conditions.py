@@ -1,8 +1,8 @@
 """Health problems of a voter, such as a full disk or an expiring certificate.
 
-Clients cannot reach a dedicated controller to ask about its health, so the problems travel in Raft messages. A voter
-adds one empty tagged field for each problem to its Fetch of the metadata log. The leader repeats these fields in the
-voter's entry of the DescribeQuorum response. Raft itself does not interpret them.
+Clients cannot reach a dedicated controller to ask about its health, so the problems travel in Raft messages. When a
+voter fetches the metadata log, its request has one empty tagged field for each problem. The leader copies these fields
+into the voter's entry of the DescribeQuorum response. Raft itself does not interpret them.
 
 An expired certificate would be invisible without this report. The voter's open connections keep working, so the voter
 looks healthy, but it cannot take part in the next election.

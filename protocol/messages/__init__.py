@@ -1,4 +1,4 @@
 """The definitions of Kafka's messages, with one file for each API.
 
-They contain no logic: `protocol.schema`, which is the place to start reading, derives the codecs from them.
+The definitions contain no logic. Start reading at `protocol.schema`, which derives the codecs from them.
 """

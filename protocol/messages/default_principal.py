@@ -1,4 +1,4 @@
-"""The principal inside an Envelope request (KIP-590), with an int16 version prefix."""
+"""The principal inside an Envelope request (KIP-590). On the wire, an int16 version precedes it."""
 
 from __future__ import annotations
 

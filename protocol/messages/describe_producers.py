@@ -1,4 +1,4 @@
-"""DescribeProducers (API key 61): the producers with state on partitions (KIP-664)."""
+"""DescribeProducers (API key 61): lists the producers for which a partition keeps state (KIP-664)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""DescribeTopicPartitions (API key 75): topics page by page, with eligible leader replicas (KIP-966)."""
+"""DescribeTopicPartitions (API key 75): describes topics and their eligible leader replicas, page by page
+(KIP-966).
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""ListOffsets (API key 2): find offsets by timestamp, or a special position such as the log's start or end."""
+"""ListOffsets (API key 2): find the offset for a timestamp or for a special position, such as the log's end."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Metadata (API key 3): the brokers of the cluster, and topics with their partitions' leaders and replicas."""
+"""Metadata (API key 3): lists the cluster's brokers and topics, with the leader and replicas of each partition."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The body of `.snapshot` files beside log segments: the idempotent producers of a partition.
+"""The body of a `.snapshot` file, which lies beside a partition's log segments and lists its idempotent producers.
 
 The file begins with an int16 version; the checksum is a CRC-32C over everything after the field `crc`.
 """

@@ -1,4 +1,6 @@
-"""ReadShareGroupStateSummary (API key 87): start offsets of share partitions, without delivery states (KIP-932)."""
+"""ReadShareGroupStateSummary (API key 87): reads share partitions' start offsets, but not the records' delivery states
+(KIP-932).
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""WriteShareGroupState (API key 85): a share partition leader stores its state (KIP-932)."""
+"""WriteShareGroupState (API key 85): a partition leader stores the state of its share partitions (KIP-932)."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""The record types of the metadata log, `__cluster_metadata`, with one module for each subject. `RECORDS` below lists
-them by key, and `serde.py` encodes and decodes them.
+"""The record types of the metadata log, `__cluster_metadata`. Related types share a module. `RECORDS` below lists the
+types by their numeric key, and `serde.py` encodes and decodes the records.
 
 Kafka's counterpart is `org.apache.kafka.common.metadata`. The keys 6, 13 and 16 are unused: they belonged to record
 types that no Kafka release ever wrote.

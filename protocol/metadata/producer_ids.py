@@ -1,4 +1,4 @@
-"""The metadata record that hands out blocks of producer ids (KIP-730)."""
+"""The metadata record that assigns a block of producer ids to a broker (KIP-730)."""
 
 from __future__ import annotations
 

@@ -33,7 +33,7 @@ def _frame(cls: type[Message], version: int) -> bytes:
 def decode_record(data: Buffer, classes: Mapping[int, type[Message]] = RECORDS) -> tuple[Message, int]:
     """Decodes a metadata record, and returns it with its version.
 
-    Raises DecodeError if it is malformed, or has a key or version that this software does not know.
+    Raises DecodeError if the record is malformed, or has a record type or version that this software does not know.
     """
     frame_version, position = decode_unsigned_varint(data, 0)
     if frame_version != _FRAME_VERSION:

@@ -1,4 +1,6 @@
-"""Metadata records about topics and partitions (KIP-631; directories KIP-858; eligible leader replicas KIP-966)."""
+"""Metadata records about topics and partitions (KIP-631), including their log directories (KIP-858) and eligible leader
+replicas (KIP-966).
+"""
 
 from __future__ import annotations
 

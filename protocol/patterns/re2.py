@@ -1,8 +1,8 @@
 """Compiles the regular expressions by which members of consumer groups subscribe to topics.
 
 The syntax and the error messages are those of re2j, the RE2 port that Kafka uses. Topic names are ASCII and have no
-line breaks. So a Unicode property class contains only its ASCII characters here, and the flags `m` and `s` have no
-effect.
+line breaks. So this module keeps only the ASCII characters of a Unicode property class, and the flags `m` and `s` have
+no effect.
 """
 
 from __future__ import annotations

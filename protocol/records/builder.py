@@ -1,9 +1,9 @@
 """Builds record batches for the coordinators, the metadata log, the cleaner and tests.
 
 A RecordsBuilder collects encoded records and puts one header before them. Offsets increase by one, unless the caller
-gives them. The base timestamp is the first record's timestamp, as in Kafka's clients. Producers' batches are stored as
-they are, without a builder. Kafka's counterpart: MemoryRecordsBuilder, and MemoryRecords.with... for batches with a
-single control record; KIP-98, KIP-595, KIP-630.
+specifies each record's offset. The base timestamp is the first record's timestamp, as in Kafka's clients. Producers'
+batches are stored as they are, without a builder. Kafka's counterpart: MemoryRecordsBuilder, and the
+`MemoryRecords.with*` methods for batches with a single control record; KIP-98, KIP-595, KIP-630.
 """
 
 from __future__ import annotations
@@ -138,7 +138,7 @@ class RecordsBuilder:
     def build(self) -> bytes:
         """Returns the encoded batch.
 
-        A batch without records keeps its offsets and producer state, like an empty batch left by compaction.
+        Even a batch without records has an offset range and producer fields, like an empty batch left by compaction.
         """
         codec = self.attributes & 0x07
         payload = b"".join(self.parts)
@@ -189,9 +189,9 @@ def build_batch(
 ) -> bytes:
     """Encodes records as one batch, keeping each record's offset.
 
-    The log cleaner needs three overrides. `base_offset` and `last_offset` widen the batch's offset range beyond its
-    records, and `max_timestamp` replaces the records' highest timestamp. If there are no records, all three arguments
-    are required.
+    Three of the optional arguments exist for the log cleaner. `base_offset` and `last_offset` widen the batch's offset
+    range beyond its records, and `max_timestamp` replaces the records' highest timestamp. If there are no records, all
+    three arguments are required.
     """
     items = list(records)
     builder = RecordsBuilder(

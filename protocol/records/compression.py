@@ -5,9 +5,9 @@ independent 64 KB blocks. A log must never hold data that Java consumers cannot 
 Kafka's wrapForInput would accept it. Malformed input raises DecodeError.
 
 Decompression takes bounded memory and time. `max_bytes` limits the output before it is allocated, and the size of the
-input limits the number of blocks and chunks. The number of gzip members has a fixed limit.
+input limits the number of blocks and chunks. The number of concatenated gzip streams has a fixed limit.
 
-Each library is imported on first use, since most nodes need only one or two. Kafka's counterpart:
+Each codec's library is imported on first use, since most nodes need only one or two codecs. Kafka's counterpart:
 org.apache.kafka.common.compress; KIP-110 (zstd), KIP-390 (levels).
 """
 
@@ -58,7 +58,7 @@ _ZSTD_MAGIC: Final = 0xFD2FB528
 _ZSTD_BLOCK_BYTES_MAX: Final = 128 * 1024
 _ZSTD_WINDOW_BYTES_MAX: Final = 1 << 27
 _ZSTD_KEPT_BYTES_MAX: Final = 4 * 1024 * 1024
-"""The most memory that a zstd decompressor may hold and still be kept for reuse.
+"""A zstd decompressor is kept for reuse only if it holds at most this much memory.
 
 This is enough for the 2 MB window of the default level.
 """

@@ -3,9 +3,9 @@
     key:                        version int16 | type int16
     value of COMMIT and ABORT:  version int16 | coordinator_epoch int32
 
-A control batch is marked in its attributes; consumers skip it. COMMIT and ABORT end a producer's transaction in a
-partition (KIP-98). The other types belong to KRaft's metadata log and its snapshots (KIP-595, KIP-630, KIP-853), and
-have protocol messages as their values.
+A flag in a batch's attributes marks it as a control batch, which consumers skip. COMMIT and ABORT end a producer's
+transaction in a partition (KIP-98). The other types belong to KRaft's metadata log and its snapshots (KIP-595, KIP-630,
+KIP-853), and have protocol messages as their values.
 
 An unknown type is decoded as UNKNOWN. A key or marker with a newer version is decoded as far as its fields are known.
 Kafka's ControlRecordType and EndTransactionMarker do the same.
@@ -23,8 +23,9 @@ from protocol.errors import DecodeError
 _KEY: Final = Struct(">hh")
 _MARKER_VALUE: Final = Struct(">hi")
 _USUAL_MARKER: Final = Struct(">7sh3sib")
-"""The layout of a transaction marker record as coordinators write it: constant bytes, the type, constant bytes, the
-coordinator epoch, and the header count.
+"""The layout of a transaction marker record as coordinators write it.
+
+The fields are: 7 constant bytes, the marker type, 3 constant bytes, the coordinator epoch, and the header count.
 """
 USUAL_MARKER_BYTES: Final = _USUAL_MARKER.size
 
@@ -76,11 +77,10 @@ def encode_end_transaction_marker(marker: EndTransactionMarker) -> tuple[bytes, 
 
 @lru_cache(maxsize=256)
 def decode_usual_marker(records: bytes) -> EndTransactionMarker | None:
-    """Quickly decodes the records section of a batch that holds one transaction marker, in the layout that coordinators
-    write.
+    """Quickly decodes the records section of a batch that holds one transaction marker.
 
-    Returns None if the bytes have any other layout. Results are cached, because a follower decodes a marker for every
-    transaction, and most markers are identical.
+    Returns None unless the bytes have the layout that coordinators write. Results are cached, because a follower
+    decodes a marker for every transaction, and most markers are identical.
     """
     if len(records) != _USUAL_MARKER.size:
         return None

@@ -20,7 +20,7 @@ NO_EPOCH: Final = -1
 
 
 class Fetched(NamedTuple):
-    """The result of a fetch for one partition: records, an error, or the end of the log."""
+    """The result of a fetch for one partition: records, an error, or a notice that the end of the log is reached."""
 
     partition: TopicPartition
     start: int
@@ -56,8 +56,8 @@ def next_position(fetched: Fetched) -> tuple[int, int]:
 
 
 def batches_of(fetched: Fetched, *, checks_crc: bool = True) -> Iterator[RecordBatch]:
-    """Yields the fetched data batches, skipping control batches and aborted transactions. The first batch may include
-    records from before the fetch offset.
+    """Yields the fetched batches, except control batches and the batches of aborted transactions. The first batch may
+    include records from before the fetch offset.
 
     Raises DecodeError at the first batch that is damaged.
     """

@@ -3,10 +3,10 @@
     0        8        12    16      17          18             26 (format 1; format 0 has no timestamp)
     | offset | length | crc | magic | attributes| timestamp    | key length int32 | key | value length int32 | value
 
-A message is its own batch, or a compressed wrapper whose value holds several messages. The CRC-32 starts at the magic.
-A wrapper has the offset of its last message; inner offsets are relative in format 1 and absolute in format 0. These
-formats are only read, never written. Kafka 4 likewise rejects new messages in them, but still serves stored ones
-(KIP-724). Kafka's counterpart: AbstractLegacyRecordBatch, LegacyRecord.
+A message is its own batch, or a compressed wrapper whose value holds several messages. The CRC-32 covers everything
+from the magic byte on. A wrapper has the offset of its last message; inner offsets are relative in format 1 and
+absolute in format 0. Barnabas reads these formats, but never writes them. Kafka 4 likewise rejects new messages in
+these formats, but still serves stored ones (KIP-724). Kafka's counterpart: AbstractLegacyRecordBatch, LegacyRecord.
 """
 
 from __future__ import annotations

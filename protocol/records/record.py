@@ -1,4 +1,4 @@
-"""One record of a v2 batch: its value object and its encoding.
+"""One record of a v2 batch: the class `Record`, and the record's encoding.
 
     length varint | attributes int8 | timestamp_delta varlong | offset_delta varint
     | key_length varint | key | value_length varint | value | headers_count varint

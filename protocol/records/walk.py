@@ -11,8 +11,9 @@ It returns the largest timestamp, and the records that break one of the topic's 
 key, or has a timestamp out of range. The Produce response lists each of those records. A caller that needs record
 objects uses `decode_records`.
 
-Both functions exist in C (walk.c) and in Python (here and in record.py), with equal results for every input. The C
-version is used if it was built. Kafka's counterpart: LogValidator.validateRecord over DefaultRecordBatch.iterator.
+Validation and decoding each exist in C (walk.c) and in Python (here and in record.py), with equal results for every
+input. The C version is used if it was built. Kafka's counterpart: LogValidator.validateRecord over
+DefaultRecordBatch.iterator.
 """
 
 from __future__ import annotations
@@ -108,7 +109,7 @@ def walk_pure(
 
     Returns (error code, record index, largest timestamp, rule violations). If a record is malformed, the error code
     says how, and the index says which record. Otherwise the code is 0. The rule violations list each record that lacks
-    a required key or has a timestamp out of range. If no record does, None takes the place of that list.
+    a required key or has a timestamp out of range. An empty list is returned as None.
     """
     largest = NO_TIMESTAMP
     found: list[tuple[int, int, int]] = []

@@ -1,4 +1,4 @@
-"""PLAIN's one message: authorization id, user name and password, separated by NUL (RFC 4616).
+"""The only message of the SASL mechanism PLAIN: authorization id, user name and password, separated by NUL (RFC 4616).
 
 Counterpart: PlainSaslServer, PlainSaslClient.
 """

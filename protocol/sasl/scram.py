@@ -5,7 +5,7 @@
     client  c=biws,r=CLIENTSERVER,p=PROOF
     server  v=SIGNATURE
 
-Passwords are taken as they are in UTF-8, without SASLprep, as Kafka's clients and tools do. Names may have any
+As in Kafka's clients and tools, passwords are encoded in UTF-8 without SASLprep normalization. User names may have any
 character, as in RFC 5802, whereas Kafka's servers accept only ASCII. Channel binding is refused. Counterpart:
 ScramMessages, ScramFormatter, ScramMechanism (RFC 5802, RFC 7677, KIP-84, KIP-48).
 """
@@ -70,8 +70,8 @@ class ScramKeys(NamedTuple):
 
 class ClientFirst(NamedTuple):
     header: str
-    """The GS2 header, which comes before the bare part of the client's first SCRAM message. The client repeats the
-    header in its final message.
+    """The GS2 header, such as `n,,`, with which the client's first SCRAM message begins. The client repeats the header
+    in its final message.
     """
     authorization_id: str
     bare: str

@@ -2,8 +2,9 @@
 
 Two JSON conventions are accepted:
 
-- In *plain JSON*, a union is its bare value, and a logical type is readable text such as "2026-01-31".
-- In *Avro's JSON encoding*, a union is `{"branch": value}`, and a logical type is its underlying number or bytes.
+- In *plain JSON*, a union's value has no wrapper, and a logical type is written as readable text such as "2026-01-31".
+- In *Avro's JSON encoding*, a union's value is written as `{"branch": value}`, and a logical type as its underlying
+  number or bytes.
 
 Both conventions write bytes as a string, with one character from U+0000 to U+00FF for each byte.
 """
@@ -29,7 +30,8 @@ _ABSENT: Any = object()
 
 
 class Form(Enum):
-    """How JSON input represents Avro values: as plain JSON, in Avro's JSON encoding, or as a field's default.
+    """How JSON input represents Avro values: as plain JSON, in Avro's JSON encoding, or in the form used for field
+    defaults.
 
     Some JSON values are valid in several of these forms, with different meanings. The encoder's `Form` decides which
     meaning applies.
@@ -40,8 +42,8 @@ class Form(Enum):
     DEFAULT = auto()
     """The JSON form in which an Avro schema gives a field's default value.
 
-    In this form, a string for a decimal is read as raw bytes, not as a number such as "1.50". A value for a union goes
-    to the first branch that accepts the value.
+    In this form, a decimal's string is read as raw bytes, not as a number such as "1.50". A union's value is encoded
+    with the first branch that accepts the value.
     """
 
 

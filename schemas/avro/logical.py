@@ -38,11 +38,11 @@ _DECIMAL = re.compile(r"[-+]?(?:\d++\.?\d*+|\.\d++)(?:[eE][-+]?\d{1,4})?", re.AS
 _NUMERIC = re.compile(r"[-+]?[.,]?\d[\d.,]*+(?:[eE][-+]?\d{1,4})?", re.ASCII)
 """Matches text that a person may have meant as a number."""
 _BINARY = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]")
-"""Matches control characters, which indicate raw bytes rather than typed text."""
+"""Matches control characters, which indicate raw bytes rather than text that a person typed."""
 
 
 def logical_type(type_: Type) -> str | None:
-    """Returns the logical type of an Avro type, such as "date", or None if it is missing or invalid.
+    """Returns the logical type of an Avro type, such as "date", or None if there is no valid logical type.
 
     Avro ignores invalid logical types.
     """

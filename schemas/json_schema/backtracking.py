@@ -2,9 +2,9 @@
 
 The `regex` library can limit the time of a match, but not its memory.
 
-The memory goes into backtracking points: `regex` saves one for each group, alternative and repetition that it passes.
-Their number grows with the length of the text only if the pattern repeats a group. For example, `[a-z]*` needs one
-point for any text, but `(a|b)*` needs three points per character.
+A match uses memory for backtracking points: `regex` saves a point whenever it passes a group, alternative or
+repetition. The number of points grows with the length of the text only if the pattern repeats a group. For example,
+`[a-z]*` needs one point for any text, but `(a|b)*` needs three points per character.
 """
 
 from __future__ import annotations
@@ -36,8 +36,8 @@ class _Part(NamedTuple):
 def longest_text(tokens: Sequence[re.Match[str]]) -> float:
     """Returns the maximum text length for which matching a regular expression stays within the memory limit.
 
-    The limit is `MAX_POINTS` backtracking points. The result is infinity if longer texts need no extra memory. `tokens`
-    is the regular expression, as tokenized by `patterns.py`.
+    The limit is `MAX_POINTS` backtracking points. The result is infinity if the memory use does not grow with the
+    text's length. `tokens` is the regular expression, as tokenized by `patterns.py`.
     """
     captures = sum(1 for each in tokens if each.lastgroup == "open" and _CAPTURES.fullmatch(each[0]))
     groups: list[tuple[str, list[list[_Part]]]] = [("", [[]])]

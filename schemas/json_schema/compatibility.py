@@ -397,7 +397,8 @@ def _each_item(shape: Shape) -> Node | None:
 
 
 def _rest(shape: Shape) -> tuple[Node | None, Node | None]:
-    """Returns the two subschemas that apply to the undeclared members of an object or array.
+    """Returns the two subschemas that apply to the undeclared properties of an object, or to the undeclared items of an
+    array.
 
     For an object, they are (`additionalProperties`, `unevaluatedProperties`). For an array, they are the corresponding
     keywords for items. A missing keyword gives None. `"additionalProperties": true` and its counterpart for arrays also

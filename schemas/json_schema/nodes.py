@@ -1,7 +1,8 @@
 """Checks the keywords of a schema, and links its subschemas and references into a graph of nodes.
 
-A `$ref` can point into the schema itself, or into another registered schema that it references. Nothing is ever loaded
-from the network or from a file. As in Confluent's registry, a definition that nothing refers to is not checked.
+A `$ref` can point into the schema itself, or into a registered schema that is listed among this schema's references.
+Nothing is ever loaded from the network or from a file. As in Confluent's registry, a definition that nothing refers to
+is not checked.
 """
 
 from __future__ import annotations
@@ -142,7 +143,7 @@ class Linker:
     def _refuse(self, path: _Path, cause: str) -> None:
         """Reports an invalid subschema at `path`.
 
-        For a new schema, this raises InvalidSchemaError. For a schema that a registry has already stored, the method
+        For a new schema, this raises InvalidSchemaError. If the schema is already stored in the registry, the method
         just returns, and the caller ignores the invalid part.
         """
         if not self._stored:

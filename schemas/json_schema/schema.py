@@ -1,4 +1,4 @@
-"""A JSON Schema with its references. Its values are JSON texts in UTF-8."""
+"""A JSON Schema with its references. Records that use such a schema hold JSON text in UTF-8."""
 
 from __future__ import annotations
 
@@ -50,14 +50,16 @@ class JsonSchema(Schema):
         return field_type(self._graph.root)
 
     def encode_json(self, text: bytes, message: str | None = None, *, avro_json: bool = False) -> bytes:
-        """Validates JSON text against the schema, and returns the text compacted, with numbers exactly as written."""
+        """Validates JSON text against the schema, and returns the text without needless whitespace. Numbers stay
+        exactly as written.
+        """
         with translate_limit_errors(InvalidValueError):
             _check_nesting(text)
             validate(self._graph, json_values.load(text))
             return json_values.compact(text)
 
     def decode_json(self, data: bytes, *, avro_json: bool = False) -> bytes:
-        """Returns a record's JSON text, compacted.
+        """Returns a record's JSON text, without needless whitespace.
 
         The text is not validated against the schema, so every stored record can be read. Confluent's deserializers do
         the same by default.

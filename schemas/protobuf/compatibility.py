@@ -3,8 +3,8 @@
 Messages are matched by name, and fields by number. Enums and their constants may change in any way without breaking
 compatibility.
 
-For a field that moves into or out of a `oneof`, this module follows Confluent's version 8.5. Versions up to 8.3 miss a
-change of such a field's type, and reject some harmless moves.
+For a field that moves into or out of a `oneof`, this module follows Confluent's version 8.5. Versions up to 8.3 fail to
+detect a change of such a field's type, and they reject some harmless moves.
 """
 
 from __future__ import annotations
@@ -149,8 +149,8 @@ class _Comparison:
         """Compares a field's type in the reader's and the writer's schema, and returns (error type, details).
 
         The error type is Confluent's name for the incompatibility, or None if the types are compatible. If the field's
-        type is an imported message, the details list the incompatibilities inside that message. Otherwise the details
-        are empty.
+        type is a message from an imported file, the details list the incompatibilities inside that message. Otherwise
+        the details are empty.
         """
         if read.kind != written.kind:
             return "FIELD_KIND_CHANGED", []

@@ -1,4 +1,4 @@
-"""Moves the zero constant of a proto3 enum back to the front, in a schema text that is sent to a client.
+"""Corrects a schema text before it is sent to a client: moves the zero constant of each proto3 enum back to the front.
 
 Normalization sorts an enum's constants by number, so negative constants end up before zero. But protoc and the Protobuf
 runtimes require the zero constant to come first. The stored text cannot be corrected: schema ids and lookups depend on

@@ -1,6 +1,7 @@
 """Converts a FileDescriptorProto to a syntax tree.
 
-To match the text that Confluent prints, a map remains a repeated entry message, and type names remain fully qualified.
+The tree matches the text that Confluent prints: a map remains a repeated field of key-value messages, and type names
+remain fully qualified.
 """
 
 from __future__ import annotations
@@ -130,7 +131,7 @@ def _text(text: str | bytes) -> str:
 def _name(name: str | bytes) -> str:
     """Validates and returns a name from a descriptor.
 
-    Names are printed without escaping, so each name must be a single token.
+    Names are printed without escaping, so each name must consist only of letters, digits, `_`, `.` and `-`.
     """
     if not _NAME.fullmatch(name := _text(name)):
         raise InvalidSchemaError(f"The descriptor has {shown(name)} in the place of a name.")

@@ -28,7 +28,7 @@ _KINDS_OF_VALUE = {type(None): "null_value", bool: "bool_value", str: "string_va
 
 
 class JsonParser:
-    """Fills one Protobuf message from its JSON value, within the limit on the value's size."""
+    """Fills one Protobuf message from its JSON value, and enforces the size limit `MAX_VALUE_PARTS`."""
 
     def __init__(self) -> None:
         self._parts = PartCounter(MAX_VALUE_PARTS, "value")
@@ -163,7 +163,7 @@ class JsonParser:
 
 
 def find_field(descriptor: Any, name: Any) -> Any:
-    """Returns a message's field by its name or JSON name, or None if there is no such field.
+    """Looks up a field of a Protobuf message by its name or JSON name. Returns None if there is no such field.
 
     A name in brackets, such as `[pkg.ext]`, selects an extension.
     """

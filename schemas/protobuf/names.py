@@ -121,8 +121,8 @@ class Unit:
 class VisibleNames:
     """The types and extensions that a .proto file can refer to.
 
-    As in Confluent's registry, these names come from all of the schema's references, not only from the file's own
-    imports.
+    As in Confluent's registry, they may be declared in any file that the schema references, not only in the files that
+    this file imports.
     """
 
     def __init__(self, own: Unit, references: Mapping[str, Unit], known: Callable[[str], Mapping[str, Unit]]) -> None:

@@ -1,6 +1,7 @@
 """Parses a .proto file into a syntax tree.
 
-No library does this for Python: `protobuf` has no parser, and protoc is a program that reads files.
+No library does this for Python: `protobuf` has no parser, and protoc is a separate program that needs the schema in a
+file.
 """
 
 from __future__ import annotations

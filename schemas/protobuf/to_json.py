@@ -1,4 +1,4 @@
-"""Converts a message to Protobuf's JSON mapping. Unlike the library's `json_format`, it keeps unknown fields."""
+"""Converts a Protobuf message to JSON. Unlike `google.protobuf.json_format`, this module keeps unknown fields."""
 
 from __future__ import annotations
 

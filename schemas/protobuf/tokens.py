@@ -77,7 +77,7 @@ class Tokens:
         return True
 
     def signed_word(self, what: str) -> str:
-        """Consumes and returns a word, including a leading minus sign that is separated from it by whitespace."""
+        """Consumes and returns a word, with its leading minus sign if it has one. Whitespace may follow the sign."""
         word = self.word(what)
         return word + self.word(what) if word == "-" else word
 

@@ -1,6 +1,7 @@
 """Converts Protobuf values between JSON and Confluent's wire format.
 
-That format has the *message indexes*, which identify a message type in the .proto file, and then the message's bytes.
+In the wire format, a value begins with *message indexes*, which identify a message type in the .proto file. The encoded
+message follows.
 """
 
 from __future__ import annotations

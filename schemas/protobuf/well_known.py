@@ -1,4 +1,4 @@
-"""The .proto files that a schema may import without registering them as references.
+"""The built-in .proto files. A schema may import these files without listing them in its references.
 
 These are Protobuf's own files, Google's common types, and Confluent's files.
 """

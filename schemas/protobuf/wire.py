@@ -21,7 +21,7 @@ _VARINT, _FIXED64, _SIZED, _GROUP_START, _GROUP_END, _FIXED32 = range(6)
 
 
 class PartCounter:
-    """Counts the parts (messages, fields and elements) of one value against a limit.
+    """Counts the parts (messages, fields and elements) of one Protobuf value, and enforces a limit on their number.
 
     All declared fields of a message are counted, even unset ones, because the message's JSON includes their defaults.
     """

@@ -1,4 +1,4 @@
-"""Encodes and decodes a backup's points and metadata objects.
+"""Encodes and decodes the objects that hold backup points and cluster metadata.
 
 Every object of a backup begins with the same 8 bytes, and ends with a checksum:
 
@@ -27,7 +27,7 @@ T = TypeVar("T")
 P = TypeVar("P", bound=Point)
 
 FORMAT_VERSION: Final = 1
-"""The format version of unencrypted backup objects. Version 2 is taken by encrypted objects (envelope.py)."""
+"""The format version of unencrypted backup objects. Encrypted objects use version 2 (envelope.py)."""
 MAGIC: Final = b"BRNBK"
 HEADER: Final = struct.Struct(">5scH")
 CHECKSUM: Final = struct.Struct(">I")

@@ -1,4 +1,4 @@
-"""An object store that encrypts and authenticates the objects of a backup. envelope.py has their layout.
+"""An object store that encrypts and authenticates the objects of a backup. envelope.py defines the format.
 
 An object is split into chunks, which are encrypted with AES-256-GCM. Each write of an object derives a new encryption
 key from the backup's secret, with HKDF-SHA256.
@@ -85,8 +85,7 @@ class EncryptedStore:
     def get_at_most(self, key: str, position: int, size: int) -> Buffer:
         """Returns up to `size` decrypted bytes of an object, starting at `position`.
 
-        Objects are encrypted in chunks. Raises PartlyCorruptError if a chunk in the requested range fails
-        authentication.
+        Raises PartlyCorruptError if any of the encrypted chunks in the requested range fails authentication.
         """
         if not size:
             return b""

@@ -9,9 +9,9 @@ format version, and can report that the format is too new.
 If the secret's id is not the expected one, the header's checksum shows whether the id is damaged or belongs to another
 secret.
 
-A chunk has 64 KiB of the plain object, and a tag of 16 bytes. The last chunk is always shorter, and may be empty. So a
-position in the plain object can be converted to a stored position without reading anything, and the last chunk is
-recognized by its length.
+A chunk has 64 KiB of the plain object, and a tag of 16 bytes. The last chunk always has less than 64 KiB, and may be
+empty. So a position in the plain object can be converted to a stored position without reading anything, and the last
+chunk is recognized by its length.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ def encode_envelope_header(key: str, secret_id: bytes, salt: bytes) -> bytes:
 
 
 def read_secret_id(start: Buffer) -> bytes | None:
-    """Returns the id of the secret that encrypted an object, given the object's first bytes.
+    """Reads the id of an object's encryption secret from the object's first bytes.
 
     Returns NO_SECRET for an unencrypted object. Returns None if the header is damaged, or if its format is too new for
     this release.

@@ -1,5 +1,5 @@
-"""Opens the backup in an object store, with or without an encryption secret. Every reader and writer goes through
-here.
+"""Opens the backup in an object store, with or without an encryption secret. All code that reads or writes a backup
+opens it with this module.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from storage.remote.object_store import ObjectInfo, ObjectStore
 def open_backup(store: ObjectStore, secret: BackupSecret | None) -> ObjectStore:
     """Wraps a store so that the backup's objects are read and written as plaintext.
 
-    This sends no request, so a wrong or missing secret only raises BackupSecretError on a later read.
+    This sends no request, so a wrong or missing secret is not noticed here. A later read then raises BackupSecretError.
     """
     if secret is None:
         return PlainStore(store)
@@ -31,8 +31,8 @@ class PlainStore:
     If `get` finds an encrypted object, it reports that the secret is missing. Without this check, the object would look
     damaged.
 
-    Reads of byte ranges need no check. A reader always calls `get` first, to fetch the object that lists the ranges.
-    That call already fails if the backup is encrypted.
+    Reads of byte ranges need no check. To learn which byte ranges to read, a reader must first fetch another object
+    with `get`. That call already fails if the backup is encrypted.
     """
 
     def __init__(self, store: ObjectStore) -> None:

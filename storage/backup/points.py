@@ -1,7 +1,7 @@
-"""The contents of a backup point, and the keys of a backup's objects.
+"""The contents of a backup point, and the names (keys) of a backup's objects in the object store.
 
-Field names are part of the format. A later release may add fields with defaults (to `Range` only at its end), and
-readers skip fields that they do not know. A change that an older reader must not skip needs a new format version.
+Field names are part of the format. A later release may add fields with defaults. In `Range`, new fields must come last.
+Readers skip fields that they do not know. A change that an older reader must not skip needs a new format version.
 """
 
 from __future__ import annotations
@@ -51,8 +51,8 @@ class Range(msgspec.Struct, frozen=True, array_like=True, gc=False):
     last_epoch: int
     """The leader epoch at the last offset of this range of batches, or -1.
 
-    It is used to compare the backup with a leader's log. If the log has the same epoch at that offset, both have the
-    same records up to there.
+    It is used to compare the backup with a leader's log. If the log has the same epoch at that offset, the log and the
+    backup have the same records up to there.
     """
     key: str
     position: int
@@ -92,7 +92,7 @@ class PartitionBackup(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     ranges: tuple[Range, ...] = ()
     """The backed-up ranges of batches, ascending and disjoint.
 
-    The first may begin before `start_offset`. An incremental point lists only the new ranges.
+    The first range may begin before `start_offset`. An incremental point lists only the new ranges.
     """
     removed: tuple[int, ...] = ()
     """The batch ranges that the previous backup point had and this point no longer has. Each range is identified by its
@@ -103,7 +103,7 @@ class PartitionBackup(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     gaps: tuple[Gap, ...] = ()
     """The offset ranges that the backup lacks, ascending and disjoint.
 
-    Even an incremental point lists all gaps that end after `start_offset`.
+    Every backup point, full or incremental, lists all gaps that end after `start_offset`.
     """
     needs_upload: bool = False
     """Whether the whole partition must be uploaded again, because its log may differ from the batches in the backup.
@@ -112,8 +112,8 @@ class PartitionBackup(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     chosen_epoch: int = -1
     """The leader epoch in which diverged replicas of this partition were last reconciled, or -1 if they never were.
 
-    Reconciling keeps one replica's records and discards the other's. The backup may have held the discarded records, so
-    the partition is uploaded again whenever this value rises.
+    Reconciling keeps one replica's records, and discards the records that differ from them. The backup may have held
+    the discarded records, so the partition is uploaded again whenever this value rises.
     """
 
     @property
@@ -122,7 +122,8 @@ class PartitionBackup(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
 
     @property
     def start_offset(self) -> int:
-        """The first offset that the backup itself must hold. Earlier records are deleted, or are in tiered storage."""
+        """The first offset that the backup itself must hold. Earlier records have been deleted, or are in tiered
+        storage."""
         return max(self.log_start_offset, self.tiered_end_offset)
 
 
@@ -146,20 +147,22 @@ class ClockStep(msgspec.Struct, frozen=True, array_like=True):
 class BrokerSettings(msgspec.Struct, frozen=True, omit_defaults=True):
     """One broker's cluster-level settings, as stored in a backup point.
 
-    The backup stores them separately, because settings from a broker's properties file are not in the cluster metadata.
+    The backup stores them in addition to the cluster metadata, because settings from a broker's properties file are not
+    in that metadata.
     """
 
     id: int
     values: dict[str, str | None] | None = None
-    """The values of the settings, by key. The value of a secret setting is None. The whole field is None if the broker
-    has never reported its settings, because it runs an older release.
+    """The values of the settings, by key. The value of a secret setting is None. The whole field is None for a broker
+    of an older release, which does not report its settings.
     """
 
 
 class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     number: int
     base: int
-    """The number of the latest full backup point, on which this point builds. A full point has its own number here."""
+    """The number of the latest full backup point. An incremental point builds on that full point. In a full point, this
+    is the point's own number."""
     base_time_ms: int = 0
     """The time of the full backup point on which this point builds (`base`). The value is 0 in a full point, and in
     points from older releases.
@@ -170,9 +173,9 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     the mistake is that `base_time_ms` of point 8 differs from `time_ms` of point 7.
     """
     oldest: int = FIRST_NUMBER
-    """The number of the oldest backup point that can be restored, which is always a full point.
+    """The number of the oldest backup point that can be restored. That point is always a full point.
 
-    Expiry raises this number before it deletes anything.
+    When old points expire, this number is raised before anything is deleted.
     """
     time_ms: int
     """The time at which the backup point was taken, by the clock of the broker that wrote it. That clock may have
@@ -187,7 +190,7 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     generation_start: int
     """The number of the first backup point of this generation. Each restore begins a new generation.
 
-    Expiry never deletes the first point of the latest generation.
+    The first point of the latest generation is never deleted when old points expire.
     """
     last_divergence: int = 0
     """The number of the latest backup point at which the history diverged, or 0 if there is none. Such a point does not
@@ -199,14 +202,15 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     """
     metadata_key: str
     metadata_digest: bytes = b""
-    """A digest of the metadata, which lets the writer skip uploading equivalent metadata. Readers ignore it."""
+    """A digest of the cluster metadata in the backup. The writer need not upload the metadata again while its digest
+    stays the same. Readers ignore this field."""
     metadata_offset: int = -1
     """The offset of the last metadata record that the broker had applied when it wrote this backup point.
     `metadata_epoch` and `metadata_timestamp_ms` describe the same record.
 
     Someone may start a second cluster from a copy of the nodes' directories. The metadata logs of the two clusters then
-    diverge, and only one cluster may continue the backup. So a cluster first checks that its own metadata log contains
-    the record that these three fields describe.
+    diverge, and only one cluster may continue the backup. So before it continues the backup, a cluster checks that its
+    own metadata log contains the record that these three fields describe.
 
     A restore sets `metadata_timestamp_ms` to -1, and the check is then skipped.
     """
@@ -222,7 +226,7 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     outdated there. To save uploads, the metadata is not uploaded again if only these two values have changed.
     """
     is_clean_stop: bool = False
-    """Whether both hold:
+    """Whether both of these conditions are true:
 
     - Every partition's leader has shut down.
     - This backup point has all records of every partition.
@@ -257,8 +261,8 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     restored.
     """
     backup_id: Uuid | None = None
-    """A copy of the random id in the store's `backup-id` object. Brokers use that id to check that they still see the
-    same store. If the object is lost, they take the id from this field.
+    """A copy of the random id in the object store's `backup-id` object. Brokers use that id to check that they still
+    see the same store. If `backup-id` is lost, they take the id from this field.
     """
     settings: tuple[BrokerSettings, ...] = ()
     """The settings of each registered broker. Older releases store none."""
@@ -271,7 +275,7 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     def has_settings(self) -> bool:
         """Whether this backup point has the settings of all brokers.
 
-        The settings are needed to work out the retention of topics that use the broker's default.
+        The settings are needed to work out the retention of topics that use the brokers' default retention.
         """
         return bool(self.settings) and all(each.values is not None for each in self.settings)
 
@@ -287,7 +291,7 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
 class Point(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     header: PointHeader
     partitions: tuple[PartitionBackup, ...] = ()
-    """The partitions' states. A full point lists all partitions, and an incremental point only the changed ones."""
+    """The partitions' states. A full point lists all partitions. An incremental point lists only those that changed."""
     deleted: tuple[PartitionKey, ...] = ()
     object_sizes: dict[str, int] = {}
     """The size in bytes of each data object that this point's ranges refer to, by object key."""

@@ -1,9 +1,9 @@
 """Distinguishes a wrong or missing encryption secret from damage to the backup.
 
-A wrong secret must never be mistaken for damage, because the cluster automatically repairs damage. One object that does
-not match the reader's secret proves nothing, because someone may have replaced that object. So the check also reads the
-`backup-id` object and the newest and oldest backup points. If any of them matches the reader's secret, the secret is
-right, and the mismatching object counts as damaged.
+A wrong secret must never be mistaken for damage, because the cluster would then automatically repair an intact backup.
+One object that does not match the given secret proves nothing, because someone may have replaced that object. So the
+check also reads the `backup-id` object and the newest and oldest backup points. If any of them matches the given
+secret, that secret is right, and the mismatching object counts as damaged.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ def check_secret(backup: ObjectStore) -> None:
     """Checks the encryption secret that was passed to `open_backup`. Raises BackupSecretError if the secret is wrong or
     missing.
 
-    Damaged objects and an empty store pass the check.
+    The check does not fail because of damaged objects or an empty store.
     """
     for key in _list_deciding_keys(backup):
         with suppress(DamagedCopyError):
@@ -35,13 +35,13 @@ def check_secret(backup: ObjectStore) -> None:
 
 
 def check_secret_id(store: ObjectStore, key: str, found_id: bytes, own_id: bytes) -> None:
-    """Checks that the backup object `key` is encrypted with the reader's secret.
+    """Checks that the backup object `key` is encrypted with the caller's secret.
 
-    `found_id` is the secret id in the object, and `own_id` is the id of the reader's secret. If they differ, either the
-    object or the reader's secret is wrong. To find out which, this looks at other objects of the backup:
+    `found_id` is the secret id in the object, and `own_id` is the id of the caller's secret. If they differ, either the
+    object or the caller's secret is wrong. To find out which, this looks at other objects of the backup:
 
-    - If one of them uses the reader's secret, the object `key` is damaged. This raises CorruptObjectError.
-    - Otherwise the reader has the wrong secret. This raises BackupSecretError.
+    - If one of them uses the caller's secret, the object `key` is damaged. This raises CorruptObjectError.
+    - Otherwise the caller has the wrong secret. This raises BackupSecretError.
 
     `store` must return objects as they are stored, without decrypting them.
     """

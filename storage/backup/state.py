@@ -23,13 +23,13 @@ class BackupState(msgspec.Struct, frozen=True):
     header: PointHeader
     partitions: Mapping[PartitionKey, PartitionBackup]
     object_sizes: Mapping[str, int]
-    """Maps the key of each data object that this state uses to the object's size in bytes.
+    """The size in bytes of each data object that this state uses, by object store key.
 
     Objects that are no longer in use may be listed too.
     """
 
     def live_keys(self) -> set[str]:
-        """Returns the keys of all data and metadata objects that are needed to restore this state."""
+        """Returns the object store keys of all data and metadata objects that are needed to restore this state."""
         return {self.header.metadata_key, *_data_keys(self.partitions.values())}
 
 

@@ -31,7 +31,7 @@ point simply gets the previous point's time.
 """
 STEPS_MAX: Final = 100
 SAME_STEP_MS: Final = 3_600_000
-"""How much two backward jumps of the clock may differ in size, and still be blamed on the same wrong clock.
+"""Two backward jumps of the clock count as the same clock error only if their sizes differ by at most this much.
 
 A jump's size is measured between the times of two consecutive backup points. Some real time also passes between these
 points, so two measurements of the same clock error are never exactly equal.
@@ -54,7 +54,7 @@ def time_of(header: PointHeader, latest: PointHeader) -> int:
 
 
 def dates_order_points(latest: PointHeader, tolerance_ms: int) -> bool:
-    """Whether comparing times is enough to tell which backup points contain a change, such as a deletion.
+    """Whether comparing times is enough to tell which backup points reflect a given change, such as a deletion.
 
     Normally, a change made at 10:00 is in every point taken after 10:00, and in no earlier point. Two events break this
     rule:

@@ -9,6 +9,6 @@
     output.py          writes a cleaned segment
     throttle.py        limits the I/O rate
 
-The log's owner swaps finished segments in; this package never changes a segment that is in use. Kafka's counterpart:
-LogCleaner's Cleaner.
+The thread that owns the log replaces the old segments with the cleaned ones. This package never changes a segment that
+is in use. Kafka's counterpart: LogCleaner's Cleaner.
 """

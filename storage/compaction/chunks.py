@@ -22,7 +22,7 @@ def corrupt(path: str, position: int, cause: object) -> CorruptLogError:
 
 
 class SegmentChunk:
-    """A piece of a segment file in memory, which starts at a batch boundary.
+    """A piece of a segment file, held in memory. The piece starts at a batch boundary.
 
     `at` is the position of the next batch within the chunk. The caller must advance `at` past all complete batches
     before it asks for the next chunk, which reuses the same memory.
@@ -56,12 +56,12 @@ class SegmentChunk:
 def read_chunks(
     file: File, path: str, position: int, end: int, buffer: memoryview, batch_bytes_max: int
 ) -> Iterator[SegmentChunk]:
-    """Yields a segment in chunks from `position` on, where a batch must start. Raises CorruptLogError if the segment
-    ends within a batch.
+    """Yields a segment in chunks from `position` on. `position` must be the start of a batch. Raises CorruptLogError if
+    the segment ends within a batch.
 
-    A batch that does not fit in `buffer` is read into newly allocated memory. A length above `batch_bytes_max` has two
-    possible causes: the length field is damaged, or the batch was written when the limit was higher. So the checksum of
-    such a batch is verified first, and the memory is allocated only if the batch is intact.
+    A batch that does not fit in `buffer` is read into newly allocated memory. A batch length above `batch_bytes_max`
+    has two possible causes: the length field is damaged, or the batch was written when the limit was higher. So the
+    checksum of such a batch is verified first, and the memory is allocated only if the batch is intact.
     """
     while position < end:
         room = buffer
@@ -81,9 +81,8 @@ def read_chunks(
 
 
 def _is_sound(file: File, position: int, size: int, buffer: memoryview) -> bool:
-    """Whether a batch of the current format matches its checksum. The batch is read in pieces, so it need not fit in
-    memory.
-    """
+    """Whether a batch in message format 2 matches its checksum. The batch is read in pieces, so it need not fit in
+    memory."""
     crc, at, end = 0, position + ATTRIBUTES_POSITION, position + size
     while at < end:
         count = file.pread_into(buffer[: end - at], at)

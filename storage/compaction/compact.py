@@ -33,8 +33,8 @@ def compact(files: Files, job: CompactionJob, throttle: Throttle) -> Iterator[Re
     """Runs one compaction pass over a log. Yields each finished replacement segment, and finally the result. It also
     yields None every few megabytes, so that the caller can stop the pass by closing the generator.
 
-    After a stop or an error, only the yielded replacements remain on disk. Raises CorruptLogError for a damaged
-    segment, and OSError.
+    After a stop or an error, the yielded replacements stay on disk, and any unfinished one is removed. Raises
+    CorruptLogError for a damaged segment, and OSError.
     """
     return _Pass(files, job, throttle).run()
 
@@ -161,7 +161,7 @@ class _Pass:
     def _old_horizon_ms(self) -> int:
         """Returns the cutoff time for tombstones in the old message formats, which have no delete horizon of their own.
 
-        Such tombstones may be removed from segments that were last modified at or before this time.
+        Compaction may remove such a tombstone if its segment was last modified at or before this time.
         """
         clean = [segment for segment in self._job.segments if segment.base_offset < self._job.first_dirty_offset]
         return clean[-1].last_modified_ms - self._job.delete_retention_ms if clean else 0

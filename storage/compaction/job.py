@@ -1,4 +1,6 @@
-"""The input and the reports of a compaction pass: plain values, sent between processes."""
+"""The input of a compaction pass, and the results that the pass reports. These are plain values, sent between
+processes.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +25,7 @@ class SourceSegment(msgspec.Struct, frozen=True, gc=False):
 
 
 class CompactionJob(msgspec.Struct, frozen=True, kw_only=True):
-    """The input of one compaction pass: the first segments of a log, and the settings to compact them with."""
+    """The input of one compaction pass: a log's oldest segments, and the settings to compact them with."""
 
     directory: str
     """The partition's directory. The segments and their indexes are read there, and replacements are written there
@@ -55,9 +57,9 @@ class CompactionJob(msgspec.Struct, frozen=True, kw_only=True):
     time_index_entries_max: int
     index_interval_bytes: int
     max_message_bytes: int
-    """The expected maximum size of a batch. A larger batch is still read if its checksum is valid."""
+    """The topic's max.message.bytes. Compaction still reads a larger batch if the batch's checksum is valid."""
     max_decompressed_bytes: int
-    """The limit for the decompressed records of one batch, as for produce requests."""
+    """The maximum size of one batch's records after decompression. Produce requests have the same limit."""
     map_bytes: int
     """How much memory compaction may use for its map from record keys to their latest offsets."""
     map_load_factor: float
@@ -65,8 +67,8 @@ class CompactionJob(msgspec.Struct, frozen=True, kw_only=True):
     max_bytes_per_second: float
     """The I/O rate limit of the pass, for reads and writes together."""
     keeps_tombstones: bool = False
-    """Whether to keep tombstones and transaction markers past their delete horizon, because a replica may still lack
-    them.
+    """Whether to keep tombstones and transaction markers past their delete horizon, because a replica may not have
+    received them yet.
     """
     keeps_last_record: bool = False
     """Whether to keep the record just before `end_offset`, even if it is an expired tombstone.
@@ -78,7 +80,9 @@ class CompactionJob(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Replacement(msgspec.Struct, frozen=True, gc=False):
-    """A compacted segment that is ready to replace the old ones. Its files are synced, and end with `.cleaned`."""
+    """A compacted segment that is ready to replace the segments that it was made from. Its files are synced, and their
+    names end with `.cleaned`.
+    """
 
     base_offset: int
     """The new segment's base offset. It equals the base offset of the first replaced segment."""
@@ -109,12 +113,14 @@ class CompactionStats(msgspec.Struct, kw_only=True):
 
 
 class CompactionResult(msgspec.Struct, frozen=True):
-    """The last report of a compaction pass. The pass has already reported each new segment as a `Replacement`."""
+    """The report that a compaction pass sends when it finishes. The pass has already reported each new segment as a
+    `Replacement`.
+    """
 
     next_dirty_offset: int
     """The offset at which the next compaction pass begins. The log is now compacted below it."""
     stats: CompactionStats
     tombstones_due_ms: int = 0
-    """The time at which the last of the log's remaining tombstones expires. The cleaner then runs another pass, which
-    can remove them all. The value is 0 if no further pass is needed for tombstones.
+    """The time by which all of the log's remaining tombstones will have expired. The cleaner then runs another pass,
+    which can remove them all. The value is 0 if no further pass is needed for tombstones.
     """

@@ -1,10 +1,11 @@
-"""The cleaner's offset map: the latest offset of each key in the dirty part of a log, and record filtering based on it.
+"""The cleaner's offset map: the latest offset of each key in the dirty part of a log. The map also selects the records
+that compaction keeps.
 
     | hash of the key, 16 bytes | offset int64 |   24 bytes per entry; an all-zero hash marks an empty slot
 
-It is an open-addressing table in one flat buffer. Two keys with the same hash would be treated as one. But the hash has
-128 bits, so that does not happen by chance. Each map also hashes with its own secret, so a client cannot construct such
-keys. The map fills up at the same record as Kafka's SkimpyOffsetMap of the same size.
+The map is an open-addressing table in one flat buffer. Two keys with the same hash would be treated as one. But the
+hash has 128 bits, so that does not happen by chance. Each map also hashes with its own secret, so a client cannot
+construct keys that collide. The map fills up at the same record as Kafka's SkimpyOffsetMap of the same size.
 
 KeyMap is pure Python. The equivalent CompiledKeyMap is used if the C extension is available.
 """
@@ -65,8 +66,8 @@ class KeyMap:
     def __init__(self, map_bytes: int, load_factor: float, offsets_max: int) -> None:
         """Allocates the map.
 
-        `offsets_max` is the largest number of records that the compaction pass can add. The table is sized for that
-        many keys, but takes at most `map_bytes`.
+        `offsets_max` is the largest number of records that the compaction pass can add to the map. The table is sized
+        for that many keys, but takes at most `map_bytes`.
         """
         self._slots_allowed = max(map_bytes // ENTRY_BYTES, 2)
         slots = min(self._slots_allowed, 2 * offsets_max + 2)
@@ -233,7 +234,7 @@ def _decode(batch: RecordBatch, records: Buffer) -> list[_DecodedRecord]:
 
 
 def with_horizon(batch: RecordBatch, records: Buffer, horizon_ms: int) -> bytes:
-    """Returns a copy of the batch with a delete horizon, uncompressed and without a checksum."""
+    """Returns a copy of the batch with its delete horizon set. The copy is uncompressed and has no checksum."""
     return _new_batch(batch, _decode(batch, records), horizon_ms)
 
 

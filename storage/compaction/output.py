@@ -1,4 +1,5 @@
-"""Writes a cleaned segment that will replace others: NNN.log.cleaned, and the indexes beside it.
+"""Writes the segment that compaction produces: the file NNN.log.cleaned and its indexes. This segment will replace the
+original segments.
 
 Output is buffered, so that a log of small batches costs few writes. Kafka's counterparts:
 LocalLog.createNewCleanedSegment creates the segment, and LogSegment writes it.
@@ -50,12 +51,14 @@ class CleanedSegment:
         It is the exclusive end offset of the last affected batch.
         """
         self.latest_horizon_ms = 0
-        """The latest delete horizon among the data batches written so far; 0 if none has one."""
+        """The latest delete horizon among the data batches written so far; 0 if no such batch has a delete horizon."""
         self._written = 0
         self._buffer = buffer
         self._used = 0
         self._places = array("q", bytes(8 * _PLACE_NUMBERS * _PLACES_MAX))
-        """The size, last offset and largest timestamp of each buffered batch, from which the indexes are built."""
+        """The size, last offset and largest timestamp of each buffered batch. The indexes are built from these
+        numbers.
+        """
         self._places_view = memoryview(self._places)
         self._places_count = 0
         self._index_interval_bytes = index_interval_bytes
@@ -100,7 +103,7 @@ class CleanedSegment:
         return self._buffer[self._used :]
 
     def places(self) -> memoryview:
-        """Returns the free part of the array from which the segment's indexes are built.
+        """Returns the free part of an array that describes the buffered batches. The indexes are built from this array.
 
         The caller writes batches into `room()`. For each batch, the caller also writes three numbers into this array:
         the batch's size, last offset and largest timestamp.

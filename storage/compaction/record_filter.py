@@ -57,7 +57,8 @@ class RecordFilter:
     ) -> None:
         """Creates the filter for one compaction pass.
 
-        `keys` must cover all dirty offsets below `mapped_end_offset`. Records from that offset on are kept.
+        `keys` must have the keys of all not yet compacted records below `mapped_end_offset`. Records from that offset
+        on are kept.
         """
         self._job = job
         self._keys = keys
@@ -75,12 +76,12 @@ class RecordFilter:
         Each entry is the last offset of one such batch. The entries are sorted.
         """
         self.keeps_old_tombstones = True
-        """Whether old-format tombstones, which have no delete horizon, are kept in the segment that is being
-        compacted.
+        """Whether compaction keeps the old-format tombstones of the current segment. Such tombstones have no delete
+        horizon.
         """
 
     def copy(self, chunk: SegmentChunk, target: CleanedSegment) -> None:
-        """Copies the records that compaction keeps from the complete batches of `chunk` to `target`.
+        """Compacts the complete batches in `chunk`, and appends the surviving records to `target`.
 
         Raises CorruptLogError if a batch cannot be read.
         """
@@ -205,7 +206,9 @@ def in_current_format(batch: RecordBatch, records: Iterable[Record]) -> RecordBa
 
 
 def _seal(new_batch: Buffer) -> bytes:
-    """Compresses the records of a batch if its attributes say so, and sets length and checksum."""
+    """Finishes a batch: compresses the records if the batch's attributes name a compression type, and sets the batch's
+    length and checksum.
+    """
     header = RecordBatch(memoryview(new_batch))
     covered, records = header.buffer[ATTRIBUTES_POSITION:HEADER_BYTES], header.buffer[HEADER_BYTES:]
     payload = compress(header.compression, records) if header.compression else records

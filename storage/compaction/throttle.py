@@ -12,7 +12,7 @@ from typing import Final
 
 _CREDIT_SECONDS: Final = 1.0
 _SLEEP_SECONDS_MAX: Final = 0.1
-"""The longest single sleep while compaction is throttled. It limits how late a request to stop is noticed."""
+"""The longest single sleep while compaction is throttled. A request to stop is noticed within this time."""
 _NOTHING_SECONDS: Final = 1e-6
 
 
@@ -29,14 +29,14 @@ class Throttle:
         self.clock = clock
         self._sleep = sleep
         self._owed = 0.0
-        """The bytes of I/O in excess of the rate limit. The pass sleeps until this excess is gone.
+        """The bytes of I/O in excess of the rate limit. The compaction pass sleeps until this excess is gone.
 
         A negative value is unused budget.
         """
         self._known_at = clock()
 
     def spent(self, size: int) -> Iterator[None]:
-        """Counts `size` bytes of I/O, and sleeps until the rate is within the limit.
+        """Counts `size` bytes of I/O, and sleeps until the I/O rate is within the limit.
 
         This generator yields at least once. Each yield lets the caller abort the compaction pass.
         """

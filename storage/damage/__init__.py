@@ -1,13 +1,13 @@
-"""Finds damaged or missing records in a log, and writes repaired segments. `broker/repair` decides when.
+"""Finds damaged or missing records in a log, and writes repaired segments. `broker/repair` decides when to do so.
 
-ARCHITECTURE.md follows a repair from beginning to end. The modules use these terms:
+ARCHITECTURE.md describes a repair from beginning to end. The modules use these terms:
 
 - A *gap* is a range of offsets without batches. It need not be damage, because compaction leaves gaps too.
 - A *defect* is a range of offsets with some evidence of damage.
 - A *hole* is a defect whose records are certainly damaged or missing. Reads stop there.
 - A *doubt* is a defect that may be harmless. Reads continue, and the range is compared with other replicas.
 - The *recovery point* is the offset below which a log is known to be synced. A crash cannot explain damage below it.
-- The *manifest* lists the synced segments of each log, so that a deleted one is noticed (storage/manifest.py).
+- The *manifest* lists the synced segments of each log, so that a deleted segment is noticed (storage/manifest.py).
 
 What a log knows about its damage:
 
@@ -30,5 +30,5 @@ Repairing it:
     segment_copy.py      copies a segment, and fills its holes with another replica's batches
     segment_merge.py     does that for a compacted log, whose replicas differ
     lost_ends.py         accepts the loss of a log's first or last segments, if there is no other replica
-    leftover_segments.py moves away the segments that an earlier copy has left
+    leftover_segments.py moves aside stale segments that remain after an operator copied the log's folder twice
 """

@@ -4,8 +4,8 @@ A normal reader stops at a damaged batch. This scanner continues, to find furthe
 records from a torn write. To find the next valid batch, it follows the length field of the damaged batch. If the length
 is damaged too, it searches for a batch with a matching CRC.
 
-The CRC covers neither the base offset nor the leader epoch. If damage has increased one of these fields, it looks like
-a compaction gap or a leader election. Only the next batch reveals the damage.
+The CRC covers neither the base offset nor the leader epoch. If damage has increased one of these fields, the batch
+seems to follow a compaction gap or a leader election. Only the next batch reveals the damage.
 
 The scrubber, the cleaner, tiering, the backup, a restore and `fsck` all check batches with this scanner. Crash recovery
 has its own loop (storage/recovery.py), which stops at the first damage. Recovery uses this scanner to find how far a
@@ -115,7 +115,7 @@ class BatchChain:
     ) -> Iterator[RecordBatch | Defect]:
         """Yields the segment's valid batches, and a `Defect` for each damaged range between them.
 
-        - `last_epoch` is the highest valid leader epoch, or -1 if unknown.
+        - `last_epoch` is the highest leader epoch that a valid batch can have, or -1 if unknown.
         - `epoch_at` returns the expected leader epoch at an offset. If the epochs of two batches are out of order,
           `epoch_at` decides which batch is damaged.
         - `may_overlap` allows the segment's offsets to overlap those of the next segment. Without the flag, a batch
@@ -157,7 +157,7 @@ class BatchChain:
         return Defect(Evidence.DAMAGED_BYTES, *place, first.problem, first.fault)
 
     def _check_offset(self, batch: RecordBatch) -> RecordBatch | _Problem:
-        """Checks a batch whose base offset is not the offset after the previous batch.
+        """Checks a batch whose base offset does not directly follow the previous batch's last offset.
 
         Returns a `_Problem` if the batch overlaps the previous or the next batch. Otherwise some offsets were simply
         skipped, and the batch itself is returned.
@@ -175,7 +175,8 @@ class BatchChain:
     ) -> bool:
         """Whether the batch's leader epoch fits between the epochs of the neighbouring batches.
 
-        `before` is the highest epoch so far, and `last` is the log's latest epoch, or -1 if unknown.
+        `before` is the highest epoch of the preceding valid batches. `last` is the log's latest epoch, or -1 if
+        unknown.
         """
         # Accepting an epoch that is too high would put all later batches out of order.
         epoch = batch.partition_leader_epoch
@@ -232,8 +233,8 @@ class BatchChain:
         """Returns how many bytes to read next.
 
         The file is read in chunks, and a batch that crosses the end of a chunk has to be read twice. To avoid that,
-        this guesses that the coming batches are all as large as the next one, which is often true. It then picks a size
-        that holds a whole number of such batches, plus one header.
+        this method assumes that all remaining batches have the same size as the next batch, which is often true. It
+        then picks a size that holds a whole number of such batches, plus one header.
         """
         if 0 <= start <= len(self._chunk) - _PREFIX.size:
             size: int = _PREFIX.unpack_from(self._chunk, start)[1] + LOG_OVERHEAD_BYTES
@@ -256,8 +257,8 @@ class BatchChain:
     def _read_large(self, position: int) -> RecordBatch | _Problem:
         """Handles a batch that the scan's read buffer does not hold completely.
 
-        If the file ends inside the batch, this returns that problem. Otherwise the batch is too large for the buffer.
-        It is then loaded into memory, but only if its CRC matches.
+        If the file ends inside the batch, this method returns a `_Problem` for the incomplete batch. Otherwise the
+        batch is too large for the buffer. The batch is then loaded into memory, but only if its CRC matches.
         """
         remaining = self._size - position
         if len(self._chunk) < _PREFIX.size:

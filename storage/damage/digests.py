@@ -1,4 +1,4 @@
-"""Computes digests of a log's batches, with which replicas compare their logs.
+"""Computes digests of a log's batches. Replicas use the digests to compare their logs.
 
 The log's offsets are divided into ranges, regardless of segment boundaries, and each range has one digest. A batch
 belongs to the range that contains its last offset. Each batch is hashed from its last offset and its checksum, and a
@@ -26,15 +26,15 @@ RANGES_PER_LOG: Final = 64
 RANGE_BYTES_MIN: Final = 128 << 10
 """The minimum number of log bytes that one digest covers.
 
-Replicas send each other their digests, of 8 bytes each. With this minimum, that traffic is far below 0.1 % of the log's
-size.
+Replicas send their digests to each other, and a digest has 8 bytes. With this minimum, that traffic is far below 0.1 %
+of the log's size.
 """
 RANGE_BYTES_MAX: Final = 64 << 20
 """Limits how many log bytes one digest covers. The limit is approximate: `choose_shift` rounds the number of offsets
 per digest up to a power of two, which can double the bytes.
 
-Two replicas cannot always compare an offset range by its digest. For example, one replica may have no digest for the
-range yet. Both replicas must then read the range's batches again, and smaller ranges mean less reading.
+Digests are not always enough to compare an offset range on two replicas. For example, one replica may have no digest
+for the range yet. Both replicas must then read the range's batches again, and smaller ranges mean less reading.
 """
 WHOLE_LOG_SHIFT: Final = 63
 _MASK: Final = 2**64 - 1
@@ -132,10 +132,11 @@ class DigestBuilder:
             self.table[slot + 1] += batch.size
 
     def begin_part(self, start_offset: int, end_offset: int) -> DigestBuilder:
-        """Returns a new, empty builder for a part of this builder's offset range.
+        """Returns a new, empty builder for a subrange of this builder's offsets.
 
-        The caller adds that part's batches to the new builder, and then merges it into this one with `add_part`. If
-        reading the batches fails halfway, the caller discards the new builder, and this one is unaffected.
+        The caller adds the subrange's batches to the new builder, and then merges that builder into this one with
+        `add_part`. If reading the batches fails halfway, the caller discards the new builder, and this one is
+        unaffected.
         """
         return DigestBuilder(max(start_offset, self.start_offset), min(end_offset, self.end_offset), self.shift)
 

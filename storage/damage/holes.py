@@ -1,4 +1,5 @@
-"""Defines what counts as evidence that a log lacks records. A table says how a node reacts to each kind of evidence.
+"""Defines what counts as evidence that a log lacks records. The table `VERDICTS` says how a node reacts to each kind of
+evidence.
 
 A *hole* is a range of offsets whose records should be in a segment, but are damaged or missing. A gap in the offsets
 proves nothing, because compaction and `fsck --repair` leave gaps too.
@@ -14,7 +15,7 @@ from protocol.errors import ApiError, ErrorCode
 
 
 class Evidence(Enum):
-    """The reason to believe that some offsets are damaged or missing. The values are shown to users."""
+    """The reason to believe that some offsets are damaged or missing. The enum's values are shown to users."""
 
     DAMAGED_BYTES = "the batches are damaged"
     UNREADABLE = "the disk cannot read them"
@@ -30,7 +31,7 @@ class Evidence(Enum):
 
 
 class BatchFault(Enum):
-    """Why some bytes are not a valid batch. Only the causes that are handled differently have their own value."""
+    """Why some bytes are not a valid batch. Causes that need no special handling are all `OTHER`."""
 
     TORN = auto()
     """The file ends within the batch."""
@@ -42,16 +43,16 @@ class Verdict(Enum):
     """How a node treats a range of offsets that may be damaged or missing. It depends on how strong the evidence is."""
 
     HOLE = auto()
-    """Reads stop at the damaged offsets until they are repaired from another replica, or until an operator accepts the
-    loss.
+    """Reads stop at the damaged offsets until their records are copied from another replica, or until an operator
+    accepts the loss.
     """
     COMPARE = auto()
     """The records may be damaged or missing, but the evidence is weak. Reads continue, and the node compares the offset
     range with other replicas. If another replica has a record at every offset of the range, the node repairs its own
-    log.
+    log from that replica.
     """
     REPORT = auto()
-    """No repair is started, because the missing offsets lie before the log's start or after its end.
+    """No repair is started, because the missing offsets lie before the log start offset or after the log end offset.
 
     A follower gets the records that it needs through normal replication. A leader reports the offsets as lost.
     """
@@ -126,8 +127,8 @@ def check_holes(holes: Iterable[Defect], base_offset: int, size: int) -> None:
 class HoleError(ApiError):
     """A read has reached a hole: a range of offsets that is damaged or missing in this replica.
 
-    Clients get KAFKA_STORAGE_ERROR, which makes them refresh their metadata and retry. Unlike a StorageError, this does
-    not take the log directory offline.
+    Clients get KAFKA_STORAGE_ERROR, which makes them refresh their metadata and retry. Unlike a StorageError, a
+    HoleError does not take the log directory offline.
     """
 
     def __init__(self, cause: object) -> None:

@@ -1,7 +1,7 @@
 """Finds the records of a local log that are missing from its copy in tiered storage.
 
-These records are saved in a stray log (a folder that the broker keeps but does not serve) before local retention
-deletes them. The functions here block on the disk.
+Before local retention deletes such records, this module saves them in a stray log: a folder that the broker keeps but
+does not serve. The functions here block on the disk.
 """
 
 from __future__ import annotations
@@ -95,8 +95,9 @@ def _check_space(log: Log, size: int) -> None:
     """Raises DiskFullError if saving `size` bytes of records as a stray log would take more than half of the free
     space.
 
-    The disk's reserved space counts as free here, so that the records can be saved even on a nearly full disk.
-    Otherwise the disk would stay full, because local retention deletes a segment only after its records are saved.
+    The disk's reserved space counts as free here, so that the records can be saved even on a nearly full disk. If they
+    could not be saved, the disk would stay full, because local retention deletes a segment only after its records are
+    saved.
     """
     total, free = log.space.measure()
     if total > 0 and size > free // 2:

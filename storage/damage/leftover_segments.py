@@ -36,7 +36,7 @@ from storage.segment import CLEANED, INDEX, LOG, SUFFIXES, SWAP, TIME_INDEX, TRA
 logger = logging.getLogger(__name__)
 
 _FOLDER_CHARACTERS_MAX: Final = 200
-"""The most characters of a log folder's name that go into a new file name.
+"""The maximum number of characters that a file name takes from the name of a log's folder.
 
 When a stale segment file is moved out of a log's folder, the folder's name is added to the file's name. The result must
 fit in 255 characters.
@@ -47,7 +47,7 @@ class LeftoverSearch:
     """Finds stale segments in one log's folder, before the log is loaded.
 
     For example, an operator copies the folder with `rsync`, and later updates the copy without `--delete`. The copy
-    then still has the segments that retention or compaction has removed in between.
+    then still has the segments that retention or compaction has meanwhile removed from the original.
     """
 
     def __init__(self, files: Files, directory: str, manifest: LogManifest) -> None:
@@ -89,11 +89,10 @@ class LeftoverSearch:
         return omitted if omitted and self._is_whole(closed, active, clean_end) else []
 
     def _is_whole(self, closed: dict[int, int], active: int, clean_end: int) -> bool:
-        """Whether the folder has all segments that the manifest lists, at their recorded sizes.
+        """Whether the folder has all segments in the manifest (the saved segment list), at their recorded sizes.
 
-        False means that the folder and the saved list of segments (the manifest) were copied at different times, or
-        from different brokers. An unlisted segment may then hold the only copy of some records, so the caller must
-        leave it in place.
+        False means that the folder and the manifest were copied at different times, or from different brokers. An
+        unlisted segment may then hold the only copy of some records, so the caller must leave it in place.
         """
         return (
             all(self._size(base_offset) == size for base_offset, size in closed.items())

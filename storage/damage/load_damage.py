@@ -40,7 +40,7 @@ class DamageSearch:
         """Prepares the damage checks for one log.
 
         `manifest` is None for a log that cannot be repaired, such as the metadata log. Damage then raises
-        CorruptLogError instead of becoming a hole.
+        CorruptLogError instead of being recorded as a hole (a damaged offset range).
         """
         self._files = files
         self._directory = directory
@@ -52,9 +52,7 @@ class DamageSearch:
         self._outdated: list[int] = []
 
     def refuse_unless_repairable(self, problem: str) -> None:
-        """Raises CorruptLogError if this log cannot be repaired from other replicas, as is the case for the metadata
-        log.
-        """
+        """Raises CorruptLogError for a log that other replicas cannot repair, such as the metadata log."""
         if self._manifest is None:
             raise CorruptLogError(self._directory, f"{problem}. {repair_advice(self._directory)}")
 
@@ -113,7 +111,7 @@ class DamageSearch:
         self.lost += absent
 
     def _is_marked(self, base_offset: int) -> bool:
-        """Whether an earlier start of the node has already created the empty placeholder file for this lost segment."""
+        """Whether an earlier run of the node has created an empty placeholder for the lost segment at `base_offset`."""
         log, index = (f"{self._directory}/{file_name(base_offset, suffix)}" for suffix in (LOG, INDEX))
         return self._files.exists(log) and self._files.exists(index) and not self._files.file_size(index)
 

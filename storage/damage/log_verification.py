@@ -1,4 +1,4 @@
-"""Verifies the segments of an open log. This only reads, and works on any thread."""
+"""Verifies the segments of a log that is in use. Verification only reads, and can run on any thread."""
 
 from __future__ import annotations
 
@@ -24,8 +24,8 @@ from storage.transaction_index import AbortedTransaction
 
 
 class SegmentReport(NamedTuple):
-    """The result of verifying one segment. If the segment has damaged or missing records (`holes`), no other problems
-    are reported.
+    """The result of verifying one segment. If the segment has damaged or missing records, the report lists only these
+    `holes` and omits any other problems.
     """
 
     holes: list[Defect]
@@ -52,7 +52,7 @@ def shows_compaction(segments: Sequence[Segment]) -> bool:
 
 
 def widen_gaps(segment: Segment, doubts: Sequence[Defect]) -> list[Defect]:
-    """Returns the suspect ranges `doubts`, with each offset gap extended to include the batch after the gap.
+    """Extends each offset gap in `doubts` to include the batch after the gap, and returns all the suspect ranges.
 
     That batch is suspect too, because a damaged base offset in its header would look like a gap. This blocks on the
     disk.
@@ -70,12 +70,12 @@ def _has_wrong_index_ends(segment: Segment, size: int, end_offset: int, max_time
     """Whether the last index entries of the active segment contradict its batches. That can happen if the entries were
     loaded from damaged index files.
 
-    The start of the segment has been verified. That part has `size` bytes, ends before `end_offset`, and has the
-    largest timestamp `max_timestamp`.
+    The caller has verified the segment's first `size` bytes. They hold the offsets below `end_offset`, and their
+    largest timestamp is `max_timestamp`.
 
-    Batches may have been appended since then, with new index entries for `end_offset` or later. These entries cannot be
-    verified, but must be plausible. A file position must be at least `size`, and a timestamp must be above
-    `max_timestamp`.
+    Batches may have been appended since that verification, with new index entries for `end_offset` or later. These
+    entries cannot be verified, but must be plausible. A file position must be at least `size`, and a timestamp must be
+    above `max_timestamp`.
 
     The result is also True if the segment's stored maximum timestamp is below `max_timestamp`.
     """

@@ -1,15 +1,16 @@
 """Lets the only replica of a partition continue without its first or last segments.
 
-Two things cause such a loss. People delete the oldest segments to free space, or they copy a running node and miss the
-newest ones. With a single replica, no repair can bring these offsets back. Waiting for a repair would block clients:
-all new consumers if the first segments are lost, and all producers if the last ones are. So the log accepts the loss:
+Two things cause such a loss. People delete the oldest segments to free space, or they miss the newest segments when
+they copy a running node's files. With a single replica, no repair can bring these offsets back. Waiting for a repair
+would block clients: all new consumers if the first segments are lost, and all producers if the last ones are. So the
+log accepts the loss:
 
     first segments    the log starts after them, as if retention had deleted them
     last segments     an empty batch takes their offsets, so that none is assigned twice
 
 An operator may later find the lost file of a last segment, and copy it back into the log's folder. That must not
-overwrite any new records. So the empty batch is written alone to a file with the lost file's name, and new records go
-to the next segment. This protection ends when compaction merges the empty batch's segment with other segments.
+overwrite any new records. So only the empty batch is stored under the lost file's name, and new records go to the next
+segment. This protection ends when compaction merges the empty batch's segment with other segments.
 
 A loss is accepted only for files that are missing or truncated. Damaged or unreadable bytes might still be recovered,
 so reads keep stopping at them. `broker/repair/single_replicas.py` decides which logs may accept a loss. Everything here
@@ -41,9 +42,9 @@ def count_lost_first_segments(log: Log) -> int:
 
 
 def accept_lost_start(log: Log, now_ms: int) -> None:
-    """Advances the log start offset past the first segments, whose files were lost.
+    """Advances the log start offset past any lost segments at the start of the log.
 
-    The log remembers these segments, in case an operator puts the files back.
+    The log remembers these segments, in case an operator puts their files back.
     """
     if count := count_lost_first_segments(log):
         start_offset = log.log_start_offset

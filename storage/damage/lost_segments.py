@@ -7,8 +7,8 @@ The loss is detected in two ways:
 
 - The segment's time index still has entries. A node writes the entries only after the batches are on disk, and deletes
   the index before the batches. So these entries prove that the segment had records.
-- If the time index is gone too, the running node or the saved list of segments (the manifest) may still know the
-  segment. `mark_lost` then writes a new time index, so that later starts and `fsck` detect the loss in the first way.
+- If the time index is gone too, the running node or the saved list of segments (the manifest) may still list the
+  segment. `mark_lost` then writes a new time index, so that later starts and `fsck` detect the loss from that index.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ def find_lost_segments(
     """Returns the base offsets of the lost segments. A segment is lost if its time index has entries, but its `.log`
     file is missing or empty.
 
-    `names` lists the files in the log's folder. The list must be taken before the loader cleans up the folder.
+    `names` lists the files in the log's folder. List them before the log loader cleans up the folder.
     """
     if any(name.endswith(SWAP) for name in names):
         return []  # An interrupted swap leaves any subset of the old files.
@@ -149,8 +149,8 @@ def find_outdated_segments(files: ReadableFiles, directory: str, names: Sequence
     In the copy, A is outdated and B's records are lost. The gap looks like ordinary compaction, but A's time index
     reveals the loss: the index is missing, or does not match the `.log` file.
 
-    Only the segments from `from_offset` on are checked. Below the recovery point, this check is not needed: the saved
-    list of segments (the manifest) shows that B is missing.
+    Only the segments from `from_offset` on are checked. Below the recovery point, this check is not needed: there, the
+    saved list of segments (the manifest) already shows that B is missing.
     """
     present = set(names)
     ends = dict(pairwise(base_offsets_of(names)))
@@ -171,7 +171,8 @@ def _is_shortened(
     """Whether the segment file has lost its last batches.
 
     An index entry that points beyond the file's last batch suggests such a loss. But indexes have no checksum, and the
-    entry may simply be damaged. So two values must agree. The result is True in these cases:
+    entry may simply be damaged. So two separate values must both show the loss. The result is True in any of these
+    cases:
 
     - In the last entry of the offset index, both the offset and the position lie beyond the last batch.
     - The file is smaller than `stored_size`, and its batches end before the offset `following`.

@@ -20,8 +20,8 @@ class OtherRecordsError(Exception):
 
 
 def read_intact_batches(segment: Segment, defect: Defect) -> Iterator[RecordBatch]:
-    """Yields the batches in a segment's damaged range `defect`, if the damage affects only their leader epoch. The
-    records of such batches are still intact.
+    """Yields the batches in a segment's damaged range `defect`, if nothing but their leader epoch is wrong. The records
+    of such batches are still intact.
 
     Yields nothing for other kinds of damage. This blocks on the disk.
     """
@@ -32,7 +32,7 @@ def read_intact_batches(segment: Segment, defect: Defect) -> Iterator[RecordBatc
 
 
 def check_replacement(segment: Segment, defect: Defect, fetched: Sequence[RecordBatch]) -> None:
-    """Checks that the batches fetched for a repair agree with the local records that are still intact in the damaged
+    """Checks that the batches fetched for a repair agree with any local records that have survived in the damaged
     range.
 
     Raises OtherRecordsError if not.

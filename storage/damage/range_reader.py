@@ -1,6 +1,6 @@
 """Reads a range of a log's offsets from the disk, for a comparison between replicas.
 
-The result is one digest for the range, or a hash of each record. This works on any thread.
+The result is one digest for the range, or a hash of each record. These functions can run on any thread.
 
 The caller must check afterwards that the log was not truncated meanwhile. Damaged data must not look like a difference
 between replicas. So if a read finds damage, the result covers only the offsets before the damaged segment.
@@ -54,8 +54,8 @@ class RecordHash(msgspec.Struct, frozen=True, array_like=True, gc=False):
     No checksum covers a batch's base offset. So the offset counts as correct only if the batch adjoins the previous or
     the next batch without an offset gap.
 
-    Always False for a record in an old message format. Compaction converts such records to the current format, so
-    another replica may have the same record in a different format.
+    Always False for a record in an old message format. Compaction converts such records to the current format, so two
+    replicas may store the same record differently.
     """
 
 
@@ -73,7 +73,7 @@ class UnreadableRange(msgspec.Struct, frozen=True, array_like=True, tag="unreada
 
 
 def read_digest(log: ReadableLog, start_offset: int, end_offset: int, max_bytes: int) -> RangeDigest | UnreadableRange:
-    """Reads a range of offsets from the disk, and returns its digest.
+    """Reads a range of offsets from the disk, and returns a digest of the range's batches.
 
     The range is cut short after about `max_bytes`.
     """
@@ -159,7 +159,7 @@ def _hash_records(
 def _list_segments(log: ReadableLog, start_offset: int, end_offset: int) -> Iterator[tuple[Segment, int]]:
     """Yields the segments from `start_offset` on, each with its end offset.
 
-    Yields nothing if retention has just deleted the segment with `start_offset`.
+    Yields nothing if retention has just deleted the segment that contained `start_offset`.
     """
     segments = log.segments
     if segments[0].base_offset <= start_offset:
@@ -191,7 +191,8 @@ def _read(log: ReadableLog, segment: Segment, start_offset: int, end_offset: int
 
 
 def _find_position(segment: Segment, offset: int) -> int:
-    """Returns the file position of the first batch that ends at or after `offset`, or the segment's size.
+    """Returns the file position of the first batch that ends at or after `offset`, or the segment's size if there is no
+    such batch.
 
     Unlike `Segment.position_of`, this does not change the cached positions that fetches rely on.
     """

@@ -1,8 +1,8 @@
-"""Writes a repaired copy of a closed segment. The copy is then swapped into the log in the same way as a compacted
-segment.
+"""Writes a repaired copy of a closed segment. The copy then replaces the old segment, just as a new segment does after
+compaction.
 
-Nothing is patched in place: a crash leaves the old segment or the new one, and bad sectors are not used again. All of
-this blocks on the disk.
+Nothing is patched in place: a crash leaves the old segment or the new one, and bad sectors are not used again. All
+functions in this module do blocking disk I/O.
 """
 
 from __future__ import annotations
@@ -36,13 +36,15 @@ class BadCopyError(Exception):
 
 
 def measure_space_for_copies(space: DiskSpace) -> int | None:
-    """Returns how many bytes repaired segment copies may use, or None if the file system reports no size."""
+    """Returns the number of bytes available for repaired copies of segments, or None if the file system reports no
+    size.
+    """
     total, free = space.measure()
     return free - RESERVES_KEPT * space.reserved_bytes if total > 0 else None
 
 
 def check_space_for_copy(space: DiskSpace, size: int) -> None:
-    """Raises DiskFullError if a repaired segment copy of `size` bytes would leave too little disk space for
+    """Raises DiskFullError if a segment's repaired copy, of `size` bytes, would leave too little disk space for
     producers.
     """
     usable = measure_space_for_copies(space)
@@ -53,8 +55,8 @@ def check_space_for_copy(space: DiskSpace, size: int) -> None:
 class SegmentCopy:
     """The repaired copy of a damaged segment, while it is being written.
 
-    Call `create`, then add the old segment's intact bytes and the fetched batches in offset order, and then call
-    `finish`.
+    First call `create`. Then add the content in offset order: the old segment's intact bytes, and batches fetched from
+    other replicas. Finally call `finish`.
     """
 
     def __init__(self, log: Log, old: Segment, end_offset: int) -> None:
@@ -97,7 +99,7 @@ class SegmentCopy:
         """Copies a damaged or suspect range from the old segment to the new one, because the range could not be
         repaired.
 
-        If reads stopped at that range in the old segment, they stop there in the new one too.
+        If the range was a hole (a range at which reads stop), it is a hole in the new segment too.
         """
         position = self.new.size
         self.keep(defect.position, defect.end_position)
@@ -111,8 +113,9 @@ class SegmentCopy:
         This method writes invalid bytes in place of these offsets. Without such bytes, the next scan would take the
         missing offsets for an ordinary gap.
 
-        A hole can have several unrepaired parts. For the first part, the invalid bytes are the hole's bytes from the
-        old segment. For a later part, or a hole without bytes, they are a batch header with an invalid magic value.
+        A hole can have several unrepaired parts. For the first part, the method copies the hole's damaged bytes from
+        the old segment. For a later part, or if there are no such bytes, it writes a batch header with an invalid magic
+        value.
 
         Zeros are not used as the invalid bytes. Another release of Barnabas might serve zeros to clients, and
         librdkafka crashes on them.

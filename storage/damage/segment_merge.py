@@ -1,12 +1,12 @@
-"""Merges another replica's batches into a compacted log that has holes (damaged or missing offset ranges). All of this
-blocks on the disk.
+"""Merges another replica's batches into a compacted log that has holes (damaged or missing offset ranges). This module
+does blocking disk I/O.
 
 The other replica is the *source*. Each replica compacts on its own schedule, so copying only the hole's offsets could
 bring a deleted key back, in two ways:
 
-1. The hole had a value. A later tombstone deleted its key, and this log has already removed that tombstone. The source
-   still has both, and copying only the value would bring the key back. So the merge also adds the source's batches
-   after the hole, which include the tombstone.
+1. The hole had a record with a value. A later tombstone deleted that record's key, and this log has already removed
+   that tombstone. The source still has the record and the tombstone, and copying only the record would bring the key
+   back. So the merge also adds the source's batches after the hole, which include the tombstone.
 2. The hole had a tombstone or a transaction marker, and this log still has the earlier records to which it applied. The
    source has already compacted all of these away. Filling the hole then cannot bring the tombstone or marker back, and
    the earlier records would stay in effect. So the merge also removes the earlier batches that the source no longer
@@ -71,7 +71,7 @@ class SegmentMerge:
         `dependent` is the range of offsets that a lost tombstone or transaction marker may have applied to. In that
         range, the merge drops each local data batch that the source replica does not have.
 
-        This log is compacted up to the offset `clean_end`, so the tombstones below that offset have already taken
+        The local log is compacted up to the offset `clean_end`, so the tombstones below that offset have already taken
         effect.
         """
         self._holes = old.holes
@@ -85,8 +85,8 @@ class SegmentMerge:
     def add(self, found: Sequence[RecordBatch] | range) -> None:
         """Merges the next batches from the other replica into the repaired copy of the segment.
 
-        If the other replica could not read its next offsets, pass them as a `range` instead. The local batches at those
-        offsets are then kept, and any local damage there stays unrepaired.
+        If the other replica could not read the next batches, pass their offsets as a `range` instead. The local batches
+        at those offsets are then kept, and any local damage there stays unrepaired.
         """
         copy = self._copy
         if not isinstance(found, range):
@@ -106,9 +106,8 @@ class SegmentMerge:
         self._copy.append_batches(self._take_local(end_offset, self._dependent))
 
     def _take_local(self, end_offset: int, removed: range) -> Iterator[RecordBatch]:
-        """Yields the next local batches below `end_offset`, and skips data batches whose base offset is in
-        `removed`.
-        """
+        """Yields the next local batches below `end_offset`, except for data batches whose base offset is in
+        `removed`."""
         while (batch := self._next) is not None and batch.base_offset < end_offset:
             self._next = next(self._batches, None)
             if batch.is_control or batch.base_offset not in removed:

@@ -17,7 +17,7 @@ class LostStart(NamedTuple):
     """
 
     log_start_offset: int
-    """The log start offset before the loss. Records below this offset were deleted on purpose."""
+    """The log start offset before the segments were lost. Records below this offset were deleted on purpose."""
     segments: tuple[int, ...]
 
 
@@ -31,8 +31,8 @@ class DamageState:
     missing: Defect | None = None
     """The most recently found range of offsets that seems to be missing.
 
-    Unlike a hole (`Segment.holes`), this range is not certainly damaged. So a read does not fail at the range, but
-    continues with the next available record.
+    Unlike a hole (`Segment.holes`), this range is only suspected to be damaged. So a read does not fail at the range,
+    but continues with the next available record.
     """
     _missing_until = 0
     shared_gaps: frozenset[int] = frozenset()
@@ -52,8 +52,8 @@ class DamageState:
     _lost_start: LostStart | None = None
     _lost_start_until = 0
     recorded_end = 0
-    """The highest offset that the recovery point, the producer snapshots or the leader epochs mentioned when the log
-    was loaded. It shows how far the log once reached.
+    """How far the log is known to have once reached. When the log is loaded, this is set to the highest offset in its
+    recovery point, producer snapshots and leader epochs.
     """
     has_lost_active_segment = False
     """Whether the newest segment in the manifest was missing when the log was loaded."""
@@ -61,8 +61,8 @@ class DamageState:
     def note_missing(self, defect: Defect, local_start_offset: int) -> None:
         """Records that the log seems to lack a range of offsets.
 
-        The broker's repair service later reports the range to the operator. If the defect's verdict is COMPARE, the
-        service first looks for the records on the other replicas.
+        The broker's repair service later reports the range to the operator. If the evidence is weak
+        (`Verdict.COMPARE`), the service first looks for the records on the other replicas.
         """
         assert defect.verdict is not Verdict.HOLE, defect
         self._missing_until = max(defect.end_offset, local_start_offset + 1)
@@ -74,7 +74,7 @@ class DamageState:
         A range is no longer returned once retention would have deleted its records anyway. That requires two things:
 
         - `log_start_offset` has reached the end of the range.
-        - `log_start_offset` is above the log's local start offset at the time of `note_missing`.
+        - `log_start_offset` is above the `local_start_offset` that was passed to `note_missing`.
 
         The second condition matters if the log's first segments were lost. Such a log already starts at the end of the
         range, so the first condition alone would hide the loss.
@@ -88,7 +88,9 @@ class DamageState:
         self.missing = None
 
     def confirm_gap(self, gap: Defect, log_start_offset: int) -> None:
-        """Records that the other replicas have the same offset gap, and stops reporting its offsets as missing."""
+        """Records that the other replicas have the same offset gap, and stops reporting the gap's offsets as
+        missing.
+        """
         assert gap.verdict is Verdict.COMPARE, gap
         self.shared_gaps = frozenset(each for each in (*self.shared_gaps, gap.end_offset) if each > log_start_offset)
         if self.missing == gap:
@@ -105,8 +107,8 @@ class DamageState:
     def note_lost_start(self, lost: LostStart, local_start_offset: int) -> None:
         """Records that the files of the log's first segments were lost.
 
-        `local_start_offset` is the first offset that the log has on disk now. Only the lost segments that begin below
-        that offset are recorded.
+        `local_start_offset` is the first offset that the log has on disk now. Segments in `lost` that begin at or after
+        that offset are ignored.
         """
         absent = tuple(each for each in lost.segments if each < local_start_offset)
         self._lost_start = lost._replace(segments=absent) if absent else None

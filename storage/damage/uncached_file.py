@@ -1,5 +1,5 @@
 """Reads a file from the disk itself. A check for damage needs this: an ordinary read could return the copy in the page
-cache, and would evict useful pages.
+cache, and could also push useful data out of that cache.
 """
 
 from __future__ import annotations

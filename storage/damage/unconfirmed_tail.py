@@ -1,5 +1,5 @@
-"""Describes the *unconfirmed tail* of a log: its last batches after crash recovery, if their offsets or leader epochs
-may be damaged.
+"""Describes the *unconfirmed tail* of a log: final batches that crash recovery has kept, although their offsets or
+leader epochs may be damaged.
 
 No checksum covers those two fields. A wrong value is normally revealed by the next batch, but the last batch has no
 next one. So a log has an unconfirmed tail in these cases:
@@ -45,8 +45,8 @@ class UnconfirmedTail(NamedTuple):
         return self.gap > 0 or self.is_out_of_order
 
     def matches(self, records: Buffer) -> bool | None:
-        """Whether the unconfirmed batches at the end of the follower's log match the leader's log, so that they can be
-        kept.
+        """Whether the unconfirmed batches at the end of the follower's log match the leader's log. If so, the follower
+        can keep them.
 
         `records` are the leader's batches from `previous_end` on. Returns None if `records` is empty or damaged,
         because no decision is possible then.

@@ -1,8 +1,8 @@
 """Reads files that have unreadable sectors, for the code that looks for damage.
 
-The bytes of an unreadable block are replaced with a filler that no checksum or decoder accepts. So a bad sector takes
-the same path as any other damage: batches become a hole, and an index is rebuilt. The filler is not zeros, because a
-record may really contain zeros, and a torn write leaves zeros too.
+The bytes of an unreadable block are replaced with a filler that no checksum or decoder accepts. So a bad sector is
+handled like any other damage: the affected batches are marked as a hole in the log, and an affected index is rebuilt.
+The filler is not zeros, because a record may really contain zeros, and a torn write leaves zeros too.
 
 Many unreadable blocks at once point to a failing disk or cable. In that case the disk's error is raised, and the log
 directory goes offline with its files unchanged. Never use this module for bytes that are sent to a client.
@@ -16,18 +16,19 @@ from storage.failures import UNREADABLE
 from storage.files import BLOCK_BYTES, PositionalReader, ReadableFiles
 
 UNREADABLE_BLOCKS_MAX: Final = 64
-"""The most unreadable blocks that one read tolerates. With more, the read raises the disk's error. A read usually
-covers a megabyte.
+"""The maximum number of unreadable blocks that one read tolerates. If there are more, the read raises the disk's error.
+A read usually covers a megabyte.
 """
 _FILLER: Final = b"\xba\xd5\xec\xf0" * (BLOCK_BYTES // 4)
 """The bytes that stand in for an unreadable block.
 
-Each byte has its top bit set. So a length or offset that is read from these bytes is negative, and therefore invalid.
+Each byte has its top bit set. So a length or offset that is decoded from these bytes is negative, and therefore
+invalid.
 """
 
 
 class TolerantReader:
-    """Reads the first `size` bytes of a file, and substitutes filler bytes for unreadable blocks.
+    """A reader for the first `size` bytes of a file. It returns filler bytes in place of unreadable blocks.
 
     It remembers these blocks and does not try them again, because each attempt can take seconds.
     """

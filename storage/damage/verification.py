@@ -1,4 +1,5 @@
-"""Verifies a segment: its batches, and its three indexes against them. This only reads, and works on any thread.
+"""Verifies a segment's batches, and checks the segment's three indexes against the batches. The verification only
+reads, and works on any thread.
 
 Ordinary batches take a fast path in C. The fast path stops before any unusual batch, which `BatchChain` and `_add` then
 check in Python.

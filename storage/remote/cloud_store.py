@@ -1,7 +1,7 @@
 """S3, Google Cloud Storage and Azure Blob Storage, through obstore.
 
 If a request fails or hangs, obstore retries it a few times, so that one failed part does not fail a large upload.
-Longer outages are left to the callers, who retry whole jobs and report the failure meanwhile.
+Longer outages are left to the callers, which retry whole jobs and report the failure until a retry succeeds.
 
 A bucket with Object Lock refuses uploads without a checksum. But some S3 servers refuse uploads that have a checksum,
 and computing it costs CPU time. So uploads get a checksum only after the bucket has demanded one.
@@ -37,12 +37,11 @@ from storage.remote.location import StoreLocation
 from storage.remote.object_store import ObjectInfo
 
 PART_BYTES: Final = 5 << 20
-"""The part size of multipart uploads. It is S3's minimum, and S3's 10,000 parts are enough for any segment."""
+"""The part size of multipart uploads. This is the smallest size that S3 allows. Even at this size, any segment fits
+within S3's limit of 10,000 parts."""
 _PARTS_IN_FLIGHT: Final = 2
 _SMALL_BYTES: Final = 64 << 10
-"""Uploads up to this size use the short timeouts of ordinary requests, because even a slow link sends so few bytes
-quickly.
-"""
+"""Uploads up to this size use the short timeouts of ordinary requests. Such an upload is quick even on a slow link."""
 _SLOWEST_BYTES_PER_SECOND: Final = 4 << 10
 _KEYS_PER_REQUEST: Final = 1000
 _RELOAD_KEYS_S: Final = 10
@@ -217,7 +216,7 @@ class _UploadSource:
 
 
 def _drain(parts: list[Buffer]) -> Iterator[Buffer]:
-    """Yields the parts and removes each from the list, so that they do not stay in memory for the whole upload."""
+    """Yields the parts and removes each from the list, so that the parts do not stay in memory for the whole upload."""
     while parts:
         yield parts.pop(0)
 
@@ -281,8 +280,8 @@ def _open_s3(location: StoreLocation, endpoint: str | None, source: CredentialSo
 
 
 class _KeyProvider:
-    """Supplies AWS keys to obstore. The keys get a short expiry time, so that obstore asks again soon and a changed
-    credentials file takes effect.
+    """Supplies AWS access keys to the obstore library. The keys get a short expiry time, so that obstore asks again
+    soon and a changed credentials file takes effect.
     """
 
     refresh_threshold: Final = timedelta(0)

@@ -1,9 +1,10 @@
 """Chooses the source of credentials for a cloud store.
 
-obstore reads credentials from the environment in its own order. If it finds no complete set, it silently asks the
-cloud's instance metadata service. So this module chooses the source, and checks that it is complete. While a store is
-being opened, the environment variables of all other sources are hidden. With a custom endpoint, missing credentials are
-reported immediately, instead of after a timeout of the metadata service.
+The obstore library has its own order of precedence for credentials in environment variables. If it finds no complete
+credentials, it silently asks the cloud's instance metadata service. So this module chooses the source, and checks that
+the source has all the variables it needs. While a store is being opened, the environment variables of all other sources
+are hidden. With a custom endpoint, missing credentials are reported immediately, instead of after a timeout of the
+metadata service.
 """
 
 from __future__ import annotations
@@ -91,7 +92,7 @@ class AwsKeys(NamedTuple):
 
 class CredentialSource(NamedTuple):
     name: str
-    """The source's name, as it appears in messages after "the credentials from"."""
+    """The source's name, as it appears in error messages after "the credentials from"."""
     load_aws_keys: Callable[[], AwsKeys] | None = None
     """A function that returns the current AWS keys, or raises StoreAccessError.
 
@@ -198,7 +199,9 @@ def _has_default_profile(path: str) -> bool:
 
 
 def read_aws_keys(path: str, profile: str) -> AwsKeys:
-    """Reads a profile of AWS's credentials file, or a file of Aiven's `rsm.config.storage.aws.*` properties."""
+    """Reads AWS keys from the file at `path`. The file is either an AWS credentials file with a section for `profile`,
+    or a properties file with Aiven's `rsm.config.storage.aws.*` settings.
+    """
     parser = configparser.ConfigParser(interpolation=None, strict=False, comment_prefixes=("#", ";", "!"))
     try:
         with open(path, encoding="utf-8") as file:

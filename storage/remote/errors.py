@@ -24,7 +24,7 @@ class StoreProcessError(StoreUnavailableError):
 
 
 class ChecksumRequiredError(StoreUnavailableError):
-    """The bucket has Object Lock, and rejected an upload without a checksum.
+    """The bucket has Object Lock, and rejected an upload because the upload had no checksum.
 
     From now on, the process that got this error adds checksums to all uploads.
     """
@@ -39,7 +39,7 @@ class StoreFullError(StoreAccessError):
 
 
 class WrongStoreError(StoreError):
-    """The store's URL now points to a different store than before, for example to an empty mount point."""
+    """The configured URL no longer leads to the same store. For example, it now leads to an empty mount point."""
 
 
 class InvalidKeyError(StoreAccessError):
@@ -47,7 +47,8 @@ class InvalidKeyError(StoreAccessError):
 
 
 class DamagedCopyError(StoreError):
-    """The store works, but one object is missing or wrong. Another copy of the data may be good."""
+    """The store works, but one object is missing or unreadable, or has wrong content. Another copy of the data may be
+    good."""
 
 
 class ObjectNotFoundError(DamagedCopyError):
@@ -55,9 +56,8 @@ class ObjectNotFoundError(DamagedCopyError):
 
 
 class ObjectArchivedError(DamagedCopyError):
-    """The object is in a storage class that cannot be read until an operator has restored the object from the
-    archive.
-    """
+    """The object is in an archival storage class. It cannot be read until an operator has restored it from the
+    archive."""
 
 
 class ObjectExistsError(StoreError):
@@ -68,11 +68,11 @@ class ObjectExistsError(StoreError):
 
 
 class CorruptObjectError(DamagedCopyError):
-    """An object is too short, cannot be decoded, or holds the wrong data, such as that of another segment."""
+    """An object is too short, cannot be decoded, or holds the wrong data, such as another segment's data."""
 
 
 class PartlyCorruptError(CorruptObjectError):
-    """A byte range was read from an encrypted object, and parts of that range fail authentication.
+    """A byte range was read from an encrypted object, and parts of that range fail the encryption's integrity check.
 
     `data` holds the decrypted range. It is valid except in the byte ranges that `holes` lists.
     """

@@ -62,7 +62,8 @@ def expired_unreferenced(
     election can leave such segments.
 
     Normally a segment is deleted when the log start offset passes its end. But after an unclean election, the log may
-    end far below such a segment, and its start offset may never get that far. So these segments expire by age alone.
+    end far below such a segment, and the log start offset may never pass the segment. So these segments expire by age
+    alone.
     """
     for segment in segments:
         is_needed = lineage.common_end(segment) > segment.start_offset
@@ -91,7 +92,7 @@ def _log_segments(
 
 
 def obsolete_segments(partition: RemotePartition, lineage: Lineage, start_offset: int) -> Iterator[RemoteSegment]:
-    """Yields the completely uploaded remote segments below the log start offset, oldest first.
+    """Yields the remote segments that are completely uploaded and lie below the log start offset, oldest first.
 
     A segment is skipped if its last leader epoch is higher than the log's epoch at `start_offset`. Epochs never
     decrease within a log, so such a segment cannot belong to this log. Another replica's log may still need the
@@ -113,9 +114,9 @@ def failed_copies(
     """Yields the unfinished uploads that can be deleted from remote storage. Only uploads that began before
     `started_before_ms` are considered.
 
-    An upload that seems to have failed may still finish later. Brokers would then rely on it, and delete their local
-    segment. So an upload is yielded only if the log does not need its records: they are in other remote segments, or
-    they lie below `start_offset`.
+    An upload that seems to have failed may still finish later. Brokers would then rely on the uploaded segment, and
+    delete their local copies. So an upload is yielded only if the log does not need its records: they are in other
+    remote segments, or they lie below `start_offset`.
     """
     if not lineage.epochs:
         return

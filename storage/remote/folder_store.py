@@ -1,7 +1,7 @@
 """An object store in a folder, such as a network mount. Each object is a file, as in Aiven's FileSystemStorage.
 
-An object is written under a temporary name, synced and renamed. The folder itself must exist: otherwise, if a network
-mount were missing, objects would end up on the local disk.
+An object is written under a temporary name, synced and renamed. The store never creates the folder itself. If it did,
+objects would end up on the local disk whenever a network mount is missing.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ _ACCESS_ERRORS: Final = (errno.EACCES, errno.EPERM, errno.EROFS, errno.ENOTDIR)
 
 
 class FolderStore:
-    """An object store in a folder, which is accessed through any implementation of the file system interface `Files`.
+    """An object store in a folder. It works with any implementation of the file system interface `Files`.
 
     Its `create` is atomic only within this process; see `DiskFolderStore`.
     """
@@ -167,7 +167,7 @@ class FolderStore:
         return self._files.open(path)
 
     def _remove_empty_folders(self, folder: str) -> None:
-        """Lets a subclass remove `folder` and its parents if deleting objects has left them empty.
+        """A hook with which a subclass can remove `folder` and its parents if deleting objects has left them empty.
 
         This base class removes nothing. A safe removal must fail if the folder is not empty, and the `Files` interface
         has no such operation.

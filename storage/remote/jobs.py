@@ -1,4 +1,5 @@
-"""Blocking work on an object store, which a node runs in its I/O process (`broker/environment/store_clients.py`).
+"""Jobs that do blocking work on an object store. A node runs them in its I/O process
+(`broker/environment/store_clients.py`).
 
 A job is an instance of a module-level class. The job, its result and its errors are pickled. The I/O process imports
 the job's module, so that module should import little.
@@ -23,7 +24,9 @@ READ_BYTES: Final = 1 << 20
 
 class StoreJob(Protocol[T_co]):
     def run(self, store: ObjectStore, files: Sequence[File]) -> T_co:
-        """Does the work in a thread. `files` are the open files that the caller passed; the job must not close them."""
+        """Does the job's work, and is called on a worker thread. `files` are the open files that the caller passed; the
+        job must not close them.
+        """
         ...
 
 

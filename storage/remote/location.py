@@ -26,7 +26,7 @@ class StoreLocation:
     scheme: str
     """`s3`, `gs`, `az` or `file`."""
     bucket: str
-    """The bucket, the Azure container, or the absolute path of the folder."""
+    """The name of the bucket or Azure container. For a `file://` store, the absolute path of its folder."""
     prefix: str = ""
     """The prefix of every object key in the store. No separator is added after it. A prefix from a URL ends with a
     slash.
@@ -71,7 +71,8 @@ class StoreLocation:
 def parse_url(url: str) -> StoreLocation:
     """Parses a URL such as `s3://bucket/prefix?region=eu-west-1`. Raises InvalidLocationError.
 
-    URLs appear in logs, so they cannot contain secrets, and no message repeats the value of an unknown option.
+    URLs appear in logs, so secrets are not allowed in them. For the same reason, an error message never quotes the
+    value of an unknown option.
     """
     try:
         parts = urlsplit(url.strip(), allow_fragments=False)

@@ -1,7 +1,7 @@
 """Lets an empty local log continue at the offset where the partition's records in remote storage end.
 
-This module finds the last remote segment and checks it. It then reads the leader epochs and the producer state at that
-segment's end.
+This module finds the last remote segment, and checks that segment for damage. It then reads the leader epochs and the
+producer state at that segment's end.
 """
 
 from __future__ import annotations
@@ -59,7 +59,7 @@ def state_at_end(segment: RemoteSegment, indexes: SegmentIndexes) -> tuple[Linea
 
 @dataclass(frozen=True, slots=True)
 class FindCopyDamage:
-    """An object store job that looks for damage in a remote segment.
+    """A job that reads a remote segment from the object store, and checks the segment for damage.
 
     The segment must be readable. Its leader epochs and producer snapshot must be valid too, because a local log needs
     them to continue after the segment.

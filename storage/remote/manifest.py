@@ -16,7 +16,9 @@ from typing import Any, Final, NamedTuple
 from storage.remote.errors import CorruptObjectError
 
 INDEX_NAMES: Final = ("offset", "timestamp", "producerSnapshot", "leaderEpoch", "transaction")
-"""The names of a segment's indexes, in their order in the `.indexes` object. Only the last may be missing."""
+"""The names of a segment's indexes, in their order in the `.indexes` object. Only the transaction index may be
+missing.
+"""
 _INT32_MAX: Final = 2**31 - 1
 
 
@@ -101,8 +103,8 @@ def encode_manifest(manifest: Manifest, segment_fields: Mapping[str, object], ch
 
 
 def decode_manifest(data: bytes, key: str) -> Manifest:
-    """Decodes a remote segment's manifest. Raises CorruptObjectError if the manifest is invalid. The error's message
-    names the object `key`.
+    """Decodes a remote segment's manifest. Raises CorruptObjectError if the manifest is invalid. `key` identifies the
+    manifest in that error.
     """
     try:
         return _decode(json.loads(data))

@@ -15,15 +15,15 @@ class ObjectInfo(NamedTuple):
 
 
 class ObjectStore(Protocol):
-    """The blocking interface to a bucket or folder of objects. Keys are relative to the location's prefix, with `/`
-    between their parts.
+    """The blocking interface to a bucket or folder of objects. Keys are relative to the store's configured prefix, and
+    use `/` as the separator.
 
     All methods raise StoreError, and are thread-safe. An object appears whole or not at all, and is durable when the
     write returns.
     """
 
     def put(self, key: str, parts: Iterable[Buffer]) -> int:
-        """Creates or replaces an object, with bounded memory, and returns its size.
+        """Creates or replaces an object, and returns its size. The upload uses a bounded amount of memory.
 
         The store may still use a buffer from `parts` after it has taken the next one, so buffers must not be reused. An
         exception from `parts` is raised unchanged.
@@ -33,7 +33,7 @@ class ObjectStore(Protocol):
     def create(self, key: str, data: Buffer) -> None:
         """Creates a small object only if its key is free, and otherwise raises ObjectExistsError.
 
-        Some S3 servers ignore this condition, and overwrite an existing object.
+        Some S3 servers do not check whether the key is free, and overwrite an existing object.
         """
         ...
 

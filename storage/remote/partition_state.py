@@ -166,7 +166,7 @@ class RemotePartition:
     def ending_from(self, offset: int) -> Iterator[RemoteSegment]:
         """Yields the completely uploaded segments that end at or after `offset`.
 
-        No event may be applied to this partition during the iteration.
+        Do not call `apply` on this partition during the iteration.
         """
         finished = self.finished
         for index in range(bisect_left(finished, offset, key=_END_OFFSET), len(finished)):

@@ -26,7 +26,7 @@ class RemotePart(NamedTuple):
     """The log's (leader epoch, start offset) pairs. Epochs that the replica's files lack are filled in from the remote
     segments."""
     start_offset: int
-    """The log start offset. It is higher than the replica's stored value if more records are known to be deleted."""
+    """The log start offset: the replica's stored value, advanced past any records that are known to be deleted."""
     readable_from: int
     """The lowest offset from which the log can be read without a gap: completely uploaded remote segments cover all
     offsets from here up to the local log. If this offset is above `start_offset`, the offsets in between are missing.
@@ -65,7 +65,7 @@ def inspect_remote_part(
 
 
 def _is_deleted(segment: RemoteSegment, lineage: Lineage) -> bool:
-    """Whether the remote segment lies entirely before the log's first leader epoch.
+    """Whether the remote segment ends before the log's first leader epoch begins.
 
     Such a segment is due for deletion.
     """
@@ -109,9 +109,9 @@ def _trace_back(
 
 
 def _predecessor(candidates: list[RemoteSegment], lineage: Lineage, offset: int, epoch: int) -> RemoteSegment | None:
-    """Returns the remote segment among `candidates` that contains this log's record at `offset - 1`, or None.
+    """Returns the remote segment among `candidates` that contains a log's record at `offset - 1`, or None.
 
-    `epoch` is the log's leader epoch at `offset`.
+    `lineage` has that log's leader epochs, and `epoch` is its leader epoch at `offset`.
     """
     possible = [each for each in candidates if each.epoch_at(offset - 1) <= epoch]
     is_epoch_known = lineage.epochs[0][1] < offset

@@ -1,4 +1,5 @@
-"""The names and the options of a remote segment's objects, as in Aiven's tiered storage plug-in.
+"""The names of a remote segment's objects, and the options for uploading them. Both follow Aiven's tiered storage
+plug-in.
 
 TOPIC-TOPIC_ID/PARTITION/START_OFFSET-SEGMENT_ID.log            the segment, in chunks
                                                 .indexes        its indexes, one after another
@@ -92,8 +93,8 @@ def encode_custom_metadata(fields: frozenset[str], stored_bytes: int, prefix: st
     """Encodes a remote segment's custom metadata as Kafka's tagged fields. Returns None if `fields` is empty.
 
     The metadata can include `prefix`, the prefix of the segment's object keys. This broker writes the prefix, but
-    always finds objects by the currently configured prefix, as Aiven's plug-in does. Otherwise a restored copy of a
-    cluster would access the original cluster's objects.
+    always finds objects by the currently configured prefix, as Aiven's plug-in does. With the stored prefix, a restored
+    copy of a cluster would access the original cluster's objects.
     """
     values = (_varlong(stored_bytes), _compact_string(prefix), _compact_string(name))
     tagged = [

@@ -1,5 +1,5 @@
-"""The jobs that write and read the objects of remote segments. They run in the node's child process for object store
-I/O.
+"""The jobs that write and read the objects of remote segments. They run in a child process that does the node's object
+store I/O.
 """
 
 from __future__ import annotations
@@ -47,8 +47,8 @@ if TYPE_CHECKING:
 INDEX_ENTRIES_MAX: Final = 4096
 """The maximum number of entries cached for one remote index. A larger index is thinned out evenly.
 
-Thinning lets the default cache hold the indexes of about a thousand full segments instead of sixteen. In return, a
-lookup in a thinned index has to scan up to 256 KB of batches. The scan costs little, because a remote segment is
+Thinning lets the default cache hold the indexes of about a thousand full segments instead of sixteen. The drawback is
+that a lookup in a thinned index has to scan up to 256 KB of batches. The scan costs little, because a remote segment is
 downloaded in large blocks. The scanned batches are in a block that the fetch needs anyway.
 """
 
@@ -57,7 +57,7 @@ Index: TypeAlias = OffsetIndex | TimeIndex | transaction_index.TransactionIndex
 _OFFSET_BYTES: Final = 8
 _MAGIC_POSITION: Final = 16
 _CODEC_POSITIONS: Final = {0: 17, 1: 17, 2: 22}
-"""The position of the byte that holds the compression codec within a batch, for each magic value (message format)."""
+"""Maps each magic value (message format) to the position of the compression codec's byte within a batch."""
 _CODEC_MASK: Final = 7
 # Each step makes a copy of the chunk. One chunk at a time in each direction bounds the memory of the process.
 _ENCODING_LOCK: Final = threading.Lock()
@@ -66,7 +66,7 @@ _DECODING_LOCK: Final = threading.Lock()
 
 @dataclass(frozen=True, slots=True)
 class CopySegment:
-    """A store job that uploads the first `size` bytes of a segment file, followed by the segment's indexes and
+    """An object store job that uploads the first `size` bytes of a segment file, followed by the segment's indexes and
     manifest. The job returns the total size of these three objects.
     """
 
@@ -107,7 +107,7 @@ class CopySegment:
     def _transformed_parts(
         self, file: PositionalReader, compresses: bool, cipher: SegmentCipher | None, positions: list[int]
     ) -> Iterator[Buffer]:
-        """Cuts the segment into chunks, compresses and encrypts them as requested, and yields the result in small
+        """Cuts the segment into chunks, compresses and encrypts the chunks if requested, and yields the result in small
         parts.
 
         The position of each chunk in the uploaded object is appended to `positions`.
@@ -162,8 +162,8 @@ def _indexes_size(manifest: Manifest) -> int:
 
 @dataclass(frozen=True, slots=True)
 class VerifySegment:
-    """A store job that checks a remote segment without downloading its records. The segment's objects must exist, be
-    readable, and belong to this segment.
+    """An object store job that checks a remote segment without downloading its records. The segment's objects must
+    exist, be readable, and belong to this segment.
     """
 
     segment: RemoteSegment
@@ -198,7 +198,7 @@ class LoadedIndex(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class LoadIndex:
-    """A store job that reads a remote segment's manifest, and decodes one of the segment's indexes: `offset`,
+    """An object store job that reads a remote segment's manifest, and decodes one of the segment's indexes: `offset`,
     `timestamp` or `transaction`.
     """
 
@@ -253,7 +253,7 @@ def _decrypt_index(data: Buffer, manifest: Manifest, key_pairs: tuple[KeyPair, .
 
 @dataclass(frozen=True, slots=True)
 class DownloadRange:
-    """A store job that downloads a byte range of a remote segment.
+    """An object store job that downloads a byte range of a remote segment.
 
     The job decrypts and decompresses the bytes, and writes them to the start of the local file that the caller passes
     in.
@@ -318,7 +318,8 @@ def _decompress(frame: Buffer, size: int, key: str) -> bytes:
 
 @dataclass(frozen=True, slots=True)
 class CheckStore:
-    """A store job that writes, reads and deletes a small object, and tests the encryption keys.
+    """An object store job that writes, reads and deletes a small test object, and tests the encryption keys. If
+    `writes` is False, the job lists objects instead of using a test object.
 
     The job raises StoreError if it cannot write or read the object, or use the keys. If only the deletion fails, the
     job returns the error message instead, because uploads and reads still work.

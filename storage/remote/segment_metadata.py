@@ -113,7 +113,8 @@ def encode_event(event: SegmentEvent) -> bytes:
 def decode_event(value: Buffer) -> SegmentEvent | None:
     """Decodes a record of `__remote_log_metadata`.
 
-    Returns None for record types that no broker writes, and raises DecodeError for invalid data.
+    Returns None unless the record adds or updates a segment; brokers write no other types. Raises DecodeError for
+    invalid data.
     """
     record, _ = decode_record(value, _RECORDS)
     if not isinstance(record, _Added | _Updated):

@@ -1,5 +1,5 @@
-"""Limits the combined rate of a node's segment uploads. The limit also applies during the upload of a single
-segment.
+"""Limits the combined rate of a node's segment uploads. Each upload is slowed down while it runs, so even a single
+segment does not exceed the limit.
 """
 
 from __future__ import annotations
@@ -25,7 +25,8 @@ For example, at a limit of 1 MB/s, a buffer of 8 MB is sent as eight pieces.
 class UploadPacer:
     def __init__(self) -> None:
         self.is_enabled = False
-        """Whether uploads sleep to obey the rate limit. This is set only in the child process for object store I/O.
+        """Whether uploads sleep to obey the rate limit. This is True only in the child process that does the object
+        store I/O.
 
         In a simulation, an upload runs from start to end in one step, and cannot sleep. There the node limits the rate
         by pausing between segments.
@@ -45,8 +46,8 @@ class UploadPacer:
             yield part[position:] if position else part
 
     def _wait(self, size: int) -> None:
-        """Sleeps for the time that the current rate limit allots to `size` bytes. Concurrent uploads wait one after
-        another.
+        """Sleeps for the time that the current rate limit allots to `size` bytes. Only one upload sleeps at a time, so
+        the delays of concurrent uploads add up.
         """
         with self._lock:
             left = float(size)
@@ -60,7 +61,7 @@ PACER: Final = UploadPacer()
 
 @dataclass(frozen=True, slots=True)
 class LimitUploads:
-    """A store job that changes the upload rate limit, also for running uploads."""
+    """An object store job that changes the upload rate limit. The new limit also applies to uploads in progress."""
 
     bytes_per_second: int
 

@@ -18,6 +18,6 @@ Settings are the exception: there, the tool's edit wins.
 The bridge never writes to a ZooKeeper path that holds an Apache Kafka cluster's metadata. After a migration to KRaft,
 that metadata is still needed for a rollback.
 
-To notice changed topic settings, each poll rereads the settings of 200 topics, in rotation. The bridge's start time and
-memory grow with the number of partitions.
+To notice changed topic settings, each poll rereads the settings of 200 topics, in rotation. The bridge's startup time
+and memory use grow with the number of partitions.
 """

@@ -121,8 +121,8 @@ class Bridge:
     def sync(self) -> bool:
         """Synchronizes ZooKeeper and the cluster once.
 
-        Returns whether the bridge may pause before the next poll. The result is False if old Kafka tools had left
-        requests in ZooKeeper for the cluster.
+        Returns whether the bridge may pause before the next poll. The result is False if this call has found admin
+        requests from old Kafka tools in ZooKeeper.
         """
         if self._cluster_id is None:
             self._cluster_id = self._client.retry(self._client.view).cluster_id or ""
@@ -231,11 +231,13 @@ def _different(now: Mapping[T, object], before: Mapping[T, object]) -> set[T]:
 
 
 class InvalidRequestError(ClientError):
-    """Raised when an old tool's admin request is so invalid that no cluster could execute it. The message says why."""
+    """Raised when an old tool's admin request is invalid regardless of the cluster's state. The error message says
+    why.
+    """
 
 
 def execute(request: Operation, client: Client) -> list[str]:
-    """Executes a tool's admin request, and returns a message for each part that was rejected.
+    """Executes a tool's admin request. Returns an error text for each rejected item, such as a partition.
 
     Raises ClientError if the whole request failed.
     """

@@ -1,4 +1,4 @@
-"""The znodes of the cluster id, the live brokers and the controller.
+"""The znodes in which the ZooKeeper bridge publishes the cluster id, the live brokers and the controller.
 
     /cluster/id         {"version":"1","id":"..."}
     /brokers/ids/1      {"listener_security_protocol_map":{"PLAINTEXT":"PLAINTEXT"},"endpoints":["PLAINTEXT://host:9092"],

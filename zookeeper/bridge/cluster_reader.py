@@ -30,7 +30,7 @@ TOPICS_A_REQUEST: Final = 500
 POLLS_AFTER_CHANGE: Final = 3
 """After the settings of a topic or broker have changed, `poll` rereads them this many times.
 
-Once is not enough, because the responding broker may not have the change yet.
+Once is not enough, because the responding broker may not know about the change yet.
 """
 OF_TOPIC: Final = 1
 OF_BROKER: Final = 2

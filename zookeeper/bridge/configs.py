@@ -98,8 +98,8 @@ def _pending_changes(path: str, there: Config, noted: Config, known: Config | No
     The tool's edits are the differences between the znode's current content (`there`) and the bridge's copy of the
     previous content (`noted`).
 
-    `known` has the cluster's settings, or is None if the bridge has not read them yet. Edits that the cluster already
-    has are left out of the request.
+    `known` holds the cluster's current values of these settings, or is None if the bridge has not read them yet. Edits
+    that the cluster already has are left out of the request.
     """
     changes = {key: value for key, value in there.items() if noted.get(key) != value}
     deletions = [key for key in noted if key not in there]

@@ -21,12 +21,12 @@ Config = Mapping[str, str]
 
 
 class Snapshot(NamedTuple):
-    """The state of the cluster at one moment, as the bridge mirrors it."""
+    """The state of the cluster at one moment, for the bridge to copy into ZooKeeper."""
 
     cluster_id: str
     brokers: Mapping[int, Node]
     controller: int | None
-    """The leader of the quorum, which need not be a broker."""
+    """The node id of the quorum's leader. That node need not be a broker."""
     topics: Mapping[str, Topic]
     reassignments: Mapping[TopicPartition, Reassignment] = {}
     configs: Mapping[str, Config] = {}
@@ -41,7 +41,9 @@ class Snapshot(NamedTuple):
 class CreateTopic(NamedTuple):
     name: str
     assignment: Sequence[Sequence[int]]
-    """The replicas of each partition of the new topic. Empty if the tool wrote an invalid topic znode."""
+    """The replicas of each partition of the new topic. Empty if the topic's znode, which a ZooKeeper-based tool wrote,
+    is invalid.
+    """
     config: Config
 
 

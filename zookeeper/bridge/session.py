@@ -1,8 +1,8 @@
 """The bridge's ZooKeeper session: elects one active bridge, and fences the writes of previously active bridges.
 
 The bridge that creates the ephemeral znode ACTIVE becomes active. Other bridges wait until that znode disappears. The
-active bridge increments /controller_epoch and makes every write conditional on that znode's version, so late writes of
-a predecessor fail. Kafka's controllers did the same.
+active bridge increments /controller_epoch and makes every write conditional on the version of /controller_epoch, so
+late writes of a predecessor fail. Kafka's controllers did the same.
 """
 
 from __future__ import annotations
@@ -79,7 +79,7 @@ class Session:
     def take_over(self, cluster_id: str) -> bool:
         """Tries to become the active bridge, and returns whether that succeeded.
 
-        Raises BridgeError if no bridge may use this ZooKeeper.
+        Raises BridgeError if this ZooKeeper path belongs to Apache Kafka or to another cluster.
         """
         with _translate_errors():
             tree = self._read_ownership()
@@ -110,8 +110,8 @@ class Session:
         """Reads the znodes that show whether a bridge or Apache Kafka owns this ZooKeeper path.
 
         A bridge writes the same znodes as Kafka, but first creates the marker znode BRIDGE. This method reads the
-        marker last, because another bridge may be starting right now. In the opposite order, it could find no marker,
-        then find the new bridge's znodes, and mistake them for Kafka's.
+        marker last, because another bridge may be starting right now. If the method read the marker first, it could
+        find no marker, then find the new bridge's znodes, and mistake them for Kafka's.
         """
         ids = [f"{BROKERS}/{name}" for name in self._names(BROKERS)]
         topics = {topic_path(name): Node() for name in self._names(TOPICS)}

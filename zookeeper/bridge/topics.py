@@ -156,8 +156,8 @@ def _state(partition: Partition) -> dict[str, Any]:
 def _remove_topic(tree: Tree, name: str) -> Iterator[Change]:
     """Yields the deletions of a topic's znodes.
 
-    The znode under /brokers/topics is deleted after the config znodes. If the bridge stops midway, that znode shows the
-    next bridge that the topic still needs cleaning up.
+    The znode under /brokers/topics is deleted after the config znodes. If the bridge stops midway, the bridge that
+    takes over finds that znode and finishes the cleanup.
     """
     config = f"{TOPIC_CONFIGS}/{name}"
     for path in (config, seen_path(config), topic_path(name)):

@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 from zookeeper.migration.kazoo_client import Change
 
 BRIDGE: Final = "/barnabas/bridge"
-"""The znode that marks this ZooKeeper path as maintained by a bridge. It contains the cluster id."""
+"""The znode that marks the cluster's ZooKeeper chroot as maintained by a bridge. It contains the cluster id."""
 ACTIVE: Final = f"{BRIDGE}/active"
 """The ephemeral znode of the active bridge."""
 SEEN: Final = f"{BRIDGE}/seen"

@@ -1,8 +1,8 @@
-"""Keeps the bridge's copy of its znodes up to date.
+"""Keeps the bridge's in-memory copy of the znodes up to date.
 
 All znodes are read at the start, and again after a lost connection. Any other poll needs only a few requests: it lists
 the children of some znodes, and reads the znodes whose watches have fired. Config znodes have no watches. Like a
-ZooKeeper-mode broker, the bridge rereads one when a tool announces the change under /config/changes.
+ZooKeeper-mode broker, the bridge rereads a config znode when a tool announces a change to it under /config/changes.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ class ChangedZnodes(NamedTuple):
     topics: set[str]
     configs: set[str]
     notes: list[Change]
-    """The deletions of the notification znodes that the poll has read.
+    """One pending deletion for each notification znode that the poll has found.
 
     Tools create these znodes under /config/changes. Apply the deletions only after processing the notifications.
     """
@@ -141,7 +141,7 @@ class ZnodeWatcher:
             self.tree.put(path, node)
 
     def _read_anew(self, paths: Iterable[str]) -> None:
-        """Reads znodes from ZooKeeper into the in-memory `tree` again, and drops the ones that no longer exist."""
+        """Rereads znodes from ZooKeeper, and updates the in-memory `tree`. Znodes that no longer exist are dropped."""
         paths = [*paths]
         found = dict(self._session.get(paths))
         for path in paths:

@@ -1,4 +1,4 @@
-"""Nodes with `zookeeper.connect` and without `process.roles` discover each other through ZooKeeper.
+"""Lets nodes discover each other through ZooKeeper, if they set `zookeeper.connect` but not `process.roles`.
 
 The result is an ordinary KRaft cluster. ZooKeeper holds only two things. The *roster* is a znode with the cluster's id
 and its nodes' addresses; every node also has a copy on disk. A *presence* is an ephemeral znode that announces one

@@ -1,4 +1,6 @@
-"""Runs the bridge, which mirrors the cluster into ZooKeeper for old Kafka tools, in a thread of the quorum leader."""
+"""Runs the bridge in a thread on the quorum leader. The bridge mirrors the cluster into ZooKeeper for old Kafka
+tools.
+"""
 
 from __future__ import annotations
 

@@ -54,7 +54,8 @@ _NEEDS_LOGIN: Final = (
 
 
 class AccessDeniedError(DisconnectedError):
-    """Raised when ZooKeeper responds, but the node cannot use it as configured. Retrying does not help.
+    """Raised when ZooKeeper responds, but the node cannot use ZooKeeper with the current configuration. Retrying does
+    not help.
 
     For example, ZooKeeper may reject the node's login, or a znode may have unreadable content.
     """

@@ -1,10 +1,10 @@
-"""The znodes by which nodes find one another, below the chroot:
+"""The znodes that let nodes find one another. Their paths are relative to the ZooKeeper chroot:
 
     /barnabas/cluster        the Roster; it changes only by conditional writes
     /barnabas/nodes/TOKEN    the Presence of one process; ephemeral
 
-The roster lists the cluster's id, voters and members. A presence announces one live process. Cluster and directory ids
-are strings, as in meta.properties.
+The `Roster` lists the cluster's id, voters and members. A `Presence` announces one live process, and TOKEN is that
+process's random id. Cluster and directory ids are strings, as in meta.properties.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ class Member(Struct, frozen=True):
     It has the host of the controller listener, and the port of the inter-broker listener.
     """
     is_generated: bool = False
-    """Whether the node's id was assigned through ZooKeeper, rather than set in its configuration."""
+    """Whether the node got its id through ZooKeeper, rather than from the node's configuration."""
 
 
 class Roster(Struct, frozen=True):
@@ -74,7 +74,9 @@ class Presence(Struct, frozen=True):
     node_id: int | None
     """The node's id, or None until one has been assigned through ZooKeeper."""
     directory: str
-    """The id of the node's metadata log directory. If the disk is still empty, formatting will assign this id."""
+    """The id of the node's metadata log directory. If the disk is still empty, the directory will get this id when it
+    is formatted.
+    """
     cluster_id: str | None
     """The id of the cluster that the node's data belongs to; None if its disk is empty."""
     is_running: bool = False
@@ -89,7 +91,9 @@ class Presence(Struct, frozen=True):
 
 
 class View(NamedTuple):
-    """What one poll found in ZooKeeper: the cluster's member list, other running nodes, and Apache Kafka's znodes."""
+    """What one poll found in ZooKeeper: the cluster's member list, the other live Barnabas processes, and Apache
+    Kafka's znodes.
+    """
 
     roster: Roster | None = None
     others: Sequence[Presence] = ()
@@ -98,7 +102,8 @@ class View(NamedTuple):
     shown_id: str | None = None
     """The cluster id in /cluster/id.
 
-    It was written either by Apache Kafka, or by the bridge that mirrors a Barnabas cluster for old tools.
+    It was written either by Apache Kafka, or by Barnabas's ZooKeeper bridge, which mirrors the cluster's metadata for
+    old tools.
     """
 
     @property

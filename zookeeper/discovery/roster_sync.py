@@ -1,7 +1,7 @@
 """A background task that keeps a running node's znodes up to date.
 
-It also passes the other nodes' addresses from ZooKeeper to Raft. `running.py` makes the decisions. The node does not
-depend on this task: if ZooKeeper is down, the node continues with the last known addresses.
+The task also passes the other nodes' addresses from ZooKeeper to Raft. `running.py` decides what the task does. The
+node does not depend on this task: if ZooKeeper is down, the node continues with the last known addresses.
 """
 
 from __future__ import annotations
@@ -40,7 +40,8 @@ T = TypeVar("T")
 
 POLL_INTERVAL_S: Final = 1.0
 HURRIED_S: Final = 0.2
-"""The ZooKeeper poll interval while this node is starting. This shorter interval applies for at most HURRY_S."""
+"""The ZooKeeper poll interval while this node is starting. This shorter interval applies only during the first HURRY_S
+seconds."""
 HURRY_S: Final = 10.0
 LEAVE_S: Final = 1.0
 NEWEST: Final = 5
@@ -109,8 +110,8 @@ class RosterSync:
 
         Returns True if the next poll can wait for the normal interval, and False if it should come sooner.
 
-        The result is False while this node is not ready or other nodes are waiting to start. This applies only in the
-        first `HURRY_S` seconds of the task.
+        The result is False while this node is not ready or other nodes are waiting to start. But once the task has run
+        for `HURRY_S` seconds, the result is always True.
         """
         view = View()
         try:

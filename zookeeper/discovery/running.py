@@ -1,4 +1,5 @@
-"""Decides a running node's next step, from its role in the quorum and the contents of ZooKeeper. Does no I/O.
+"""Decides a running node's next step, based on the node's role in the quorum and the contents of ZooKeeper. Does no
+I/O.
 
 The decisions cover two unusual situations.
 
@@ -9,7 +10,7 @@ the second cluster's nodes stop, and keep their data. If it reconnects later, bo
 In the second situation, two of three voters come back with empty disks, so no leader can be elected. After 10 s, the
 third voter makes itself the only voter. Any metadata changes that are missing from this voter's log are lost. If a
 broker has already applied a lost change, the broker stops. After a restart, the broker uses the remaining voter's
-metadata. The broker's logs of topics that are not in this metadata are marked as stray.
+metadata. If a topic is not in this metadata, the broker marks that topic's logs as stray.
 """
 
 from __future__ import annotations
@@ -52,8 +53,8 @@ class NodeState(NamedTuple):
 class KeepRoster(NamedTuple):
     """The decision to store the member list `roster` in ZooKeeper, unless ZooKeeper already has that list.
 
-    `lost` is normally empty. If all other voters have lost their disks, it maps their node ids to their old directory
-    ids. This node then makes itself the only voter.
+    `lost` is normally empty. If all other voters have lost their disks, `lost` maps their node ids to their old
+    directory ids. This node then makes itself the only voter.
     """
 
     roster: Roster
@@ -124,7 +125,7 @@ def _lost_majority(own: NodeState, view: View, roster: Roster) -> dict[int, str]
     """Checks whether this node is the only voter that still has its data.
 
     If so, returns the old directory ids of the other voters, by node id. Otherwise returns an empty dict. The result is
-    also empty until the quorum has had no leader for `LEADERLESS_S`.
+    also empty unless the quorum has been without a leader for at least `LEADERLESS_S`.
 
     The metadata log and ZooKeeper each have a list of the voters. Either list may be outdated, so the check must
     succeed for both lists.

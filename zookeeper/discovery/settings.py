@@ -1,7 +1,8 @@
 """Derives a KRaft node's settings from a ZooKeeper-mode broker's settings and from the addresses found in ZooKeeper.
 
 At startup, the node counts the cluster's known brokers. That count, up to three, is the default replication factor of
-internal topics. If the node is configured with `KAFKA_CFG_` variables, the default is one replica, as in bitnami/kafka.
+internal topics. If the node is configured with `KAFKA_CFG_` variables, the default is one replica instead, as in
+bitnami/kafka.
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ _QUORUM_KEYS: Final = ("controller.quorum.voters", "controller.quorum.auto.join.
 _PATIENT: Final = {"initial.broker.registration.timeout.ms": str(2**31 - 1)}
 """A default setting that makes a broker wait indefinitely for its registration with the controller.
 
-It is needed because ZooKeeper-mode brokers may be started in any order and at any time.
+The long wait is needed because ZooKeeper-mode brokers may be started in any order and at any time.
 """
 
 
@@ -143,8 +144,8 @@ def _find_endpoint(endpoints: Sequence[Endpoint], name: str) -> Endpoint | None:
 def _with_inter_broker_listener(broker: OldBroker) -> OldBroker:
     """Returns the broker's settings, with an inter-broker listener added if they have none.
 
-    The default inter-broker listener is PLAINTEXT, so nothing is added for a broker that has this listener. For other
-    brokers, this function chooses the listener INTERNAL if it exists, or else the first listener.
+    The default inter-broker listener is PLAINTEXT, so nothing is added for a broker that has a listener of that name.
+    For other brokers, this function chooses the listener INTERNAL if it exists, or else the first listener.
     """
     names = [each.listener_name for each in broker.listeners]
     if not names:
@@ -166,8 +167,9 @@ def _number(texts: Mapping[str, str], key: str, default: int) -> int | None:
 def _replicas(brokers: int, given: Mapping[str, str]) -> dict[str, str]:
     """Returns default replication settings for the internal topics, according to the number of brokers.
 
-    Some container images default to 1 replica and others to 3, and configurations written for either must work. A fixed
-    3 would break a single broker, and a fixed 1 would leave a cluster's internal topics unreplicated.
+    Some container images default to 1 replica and others to 3, and configurations written for either must work. Always
+    using 3 replicas would break a single-broker cluster, and always using 1 would leave a larger cluster's internal
+    topics unreplicated.
     """
     count = str(min(brokers, 3))
     found = {"offsets.topic.replication.factor": count}

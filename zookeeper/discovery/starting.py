@@ -19,7 +19,7 @@ from zookeeper.discovery.roster import Member, Presence, Roster, View, lost_vote
 
 OWN_CHROOT: Final = "give this cluster a chroot of its own: zookeeper.connect=HOST:PORT/NAME"
 UNNAMED_DELAYS: Final = 6
-"""The factor that lengthens the wait before a new cluster is created, if a voter of the old cluster is missing.
+"""If a voter of the old cluster is missing, a node waits this many times as long before it creates a new cluster.
 
 Normally a node creates a new cluster once all voters of the old cluster have come back with empty disks. Suppose that
 one voter is still missing, and a node without an id has appeared with an empty disk. That node may be the missing
@@ -57,8 +57,8 @@ class FoundCluster(NamedTuple):
     delays: int = 1
     """How long the node waits before it founds the cluster, as a multiple of the normal wait.
 
-    Other nodes may still have the data of an existing cluster, and the wait lets them appear first. The wait starts
-    over if a poll of ZooKeeper leads to a different decision.
+    Other nodes may still have the data of an existing cluster, and the wait gives those nodes time to appear in
+    ZooKeeper. The wait starts over if a poll of ZooKeeper leads to a different decision.
     """
 
 
@@ -142,8 +142,8 @@ def why_abandoned() -> str:
 def is_taken(view: View, cluster_id: str) -> bool:
     """Whether this ZooKeeper path is used by Apache Kafka or by a Barnabas cluster other than `cluster_id`.
 
-    Normally the Barnabas member list in ZooKeeper shows who uses the path. Call this if there is no such list. It looks
-    at Kafka's znodes instead, such as /cluster/id.
+    Normally the Barnabas member list in ZooKeeper shows who uses the path. Call this if there is no such list. This
+    function looks at Kafka's znodes instead, such as /cluster/id.
     """
     return view.shown_id != cluster_id and (view.has_kafka or view.shown_id is not None)
 
@@ -214,7 +214,7 @@ def _may_be_unnamed(voters: set[int], roster: Roster, everyone: list[Presence]) 
     """Whether all of `voters` may be running already, although ZooKeeper shows no nodes with their ids.
 
     A voter without `broker.id` has an automatically assigned id. After a restart with an empty disk, the voter may no
-    longer know that id. It then appears in ZooKeeper as a node without an id.
+    longer know that id. The voter then appears in ZooKeeper as a node without an id.
     """
     # A node that has just got its id does not show it yet, but the roster has its directory.
     by_directory = {member.directory: each for each, member in roster.members.items()}

@@ -1,10 +1,10 @@
 """Migrates a cluster from ZooKeeper to KRaft, and rolls the migration back.
 
-    tree.py, znodes/      ZooKeeper's contents as plain values, and the reverse; pure
+    tree.py, znodes/      converts between ZooKeeper's contents and plain values; pure
     connection.py         reads and changes the tree
     state.py              whether a cluster can be migrated or rolled back now
     old_cluster.py        the tree as a metadata image
-    properties.py         the nodes' property files, from those of the brokers
+    properties.py         converts the old brokers' property files for the new nodes
     bundle.py             the files that the command writes for the nodes
     rollback.py           the znode changes that let the old brokers resume
     (broker/node/takeover.py imports the bundle at a node's first start)

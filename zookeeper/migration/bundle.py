@@ -3,9 +3,10 @@
 The snapshot is in Raft's format. Each node copies the snapshot into its metadata log at its first start (takeover.py),
 and so all voters begin with the same committed records.
 
-A cluster may be migrated, rolled back and migrated again. Its epoch keeps growing throughout. A migration gives the
-snapshot an epoch one above the controller epoch in ZooKeeper. A rollback (`--undo`) writes the last KRaft epoch back to
-ZooKeeper as the controller epoch. So a higher epoch always means a more recent snapshot or metadata log.
+A cluster may be migrated, rolled back and migrated again. The controller's epoch grows across all these steps. A
+migration gives the snapshot an epoch one above the controller epoch in ZooKeeper. A rollback (`--undo`) writes the last
+KRaft epoch back to ZooKeeper as the controller epoch. So a higher epoch always means a more recent snapshot or metadata
+log.
 """
 
 from __future__ import annotations

@@ -102,7 +102,7 @@ class Departure(NamedTuple):
 def departure(tree: Tree, brokers: Sequence[OldBroker]) -> Departure | None:
     """Returns the status of an already migrated cluster, after probing the brokers' addresses.
 
-    Returns None if the cluster is still in ZooKeeper.
+    Returns None if the cluster's metadata is still in ZooKeeper.
     """
     controller = tree.get(CONTROLLER)
     if controller is None or not is_claimed(tree):
@@ -278,7 +278,7 @@ def _metadata_logs(files: Files, nodes: Sequence[NodeConfig], copies: Sequence[s
 def _check_files(plan: Plan, brokers: Sequence[OldBroker], options: MigrationOptions, echo: Echo) -> None:
     """Validates the nodes' new property files, and prints the warnings that the nodes will log.
 
-    Raises MigrationError if a node could not start.
+    Raises MigrationError if a node would fail to start with its file.
     """
     if problem := problem_with_temporary_folder():
         raise MigrationError(problem)
@@ -302,7 +302,7 @@ def _check_files(plan: Plan, brokers: Sequence[OldBroker], options: MigrationOpt
 
 
 def _claim(zookeeper: ZooKeeper, tree: Tree, content: bytes) -> None:
-    """Creates the persistent /controller znode that locks old brokers out.
+    """Creates the persistent /controller znode that locks the ZooKeeper-mode brokers out.
 
     Raises MigrationError if a broker has started since `tree` was read.
     """

@@ -1,4 +1,4 @@
-"""The migration's ZooKeeper connection: reads a cluster's znodes into a Tree, and applies changes.
+"""The migration's ZooKeeper connection: reads a cluster's znodes into a Tree, and writes changes to znodes.
 
 Requests are retried after a lost connection or session.
 """
@@ -43,7 +43,7 @@ RETRY_S: Final = 60.0
 
 SINGLE: Final = (CLUSTER_ID, CONTROLLER, CONTROLLER_EPOCH, MIGRATION, PRODUCER_IDS)
 WHOLE: Final = (BROKERS, "/config", "/kafka-acl", "/kafka-acl-extended", "/delegation_token", "/admin")
-"""The znodes whose whole subtrees the migration reads. The subtree of `CHANGES` is skipped."""
+"""The znodes whose whole subtrees the migration reads, except for the part under `CHANGES`."""
 CHANGES: Final = "/config/changes"
 """The znode that notifies running brokers of changed settings. The migration does not need it."""
 
@@ -106,10 +106,11 @@ class ZooKeeper:
     # ---- changing
 
     def claim(self, data: bytes, controller_epoch_version: int) -> bool:
-        """Tries to create /controller as a persistent znode, which locks old brokers out. Returns True on success.
+        """Tries to create /controller as a persistent znode, so that no old broker can become the controller. Returns
+        True on success.
 
-        It fails if the znode already exists with other data. It also fails if /controller_epoch no longer has the
-        version `controller_epoch_version`. A different version means that a controller has been elected in the
+        The attempt fails if the znode already exists with other data. It also fails if /controller_epoch no longer has
+        the version `controller_epoch_version`. A different version means that a controller has been elected in the
         meantime.
         """
         with _translate_errors(self.address):

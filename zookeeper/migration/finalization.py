@@ -1,4 +1,4 @@
-"""Finalizes a migration on a running cluster: its nodes may then write data that old brokers cannot read.
+"""Finalizes a running cluster's migration from ZooKeeper. The nodes may then write data that old brokers cannot read.
 
 Some features were kept at level 0 to allow a rollback. They are now raised to the default levels of a new cluster. Each
 node replaces its old meta.properties automatically (broker/node/migrated_identity.py).

@@ -25,7 +25,7 @@ CHANGES_AT_ONCE: Final = 200
 BYTES_AT_ONCE: Final = 400_000
 """The maximum size of the znode changes in one ZooKeeper transaction.
 
-By default, ZooKeeper accepts no more than a megabyte.
+By default, ZooKeeper accepts no request larger than a megabyte.
 """
 CONNECT_S: Final = 15.0
 RESPONSE_TIMEOUT_S: Final = 30.0
@@ -33,7 +33,7 @@ ANY_VERSION: Final = -1
 INVALID_ACL: Final = "it rejected the ACL that a new znode inherits from its parent (InvalidACL)"
 
 LOST: Final = (ConnectionLoss, SessionExpiredError, OperationTimeoutError, KazooTimeoutError)
-"""The kazoo errors which mean that a request or its response was lost with the connection or the session.
+"""The kazoo errors which mean that a request or its response was lost because the connection or the session failed.
 
 The request may still have been applied.
 """
@@ -45,7 +45,7 @@ logging.getLogger("kazoo").setLevel(logging.CRITICAL)
 class Login(NamedTuple):
     """The credentials for connecting to ZooKeeper.
 
-    `sasl` has the options of a SASL client, and `digest` is USER:PASSWORD.
+    The field `sasl` holds the options of a SASL client. The field `digest` has the form USER:PASSWORD.
     """
 
     digest: str | None = None
@@ -61,7 +61,10 @@ class Change(NamedTuple):
     data: bytes | None
     """The znode's new data, or None to delete the znode. A znode can be deleted only if it has no children."""
     version: int | None = None
-    """The znode version that the change expects to replace or delete; None to create a new znode."""
+    """The version that the znode must have before the change.
+
+    If this is None, a change with data creates a new znode, and a deletion accepts any version.
+    """
     is_ephemeral: bool = False
 
 
@@ -119,8 +122,8 @@ def ask(
 ) -> Iterator[tuple[str, Any]]:
     """Sends a pipelined request for each path, and yields (path, result) for each znode that exists.
 
-    `begin` sends one request without waiting. A request that is lost with the connection is repeated through `retry`;
-    if that is None, the error is raised.
+    `begin` sends one request without waiting. If the connection is lost during a request, the request is repeated
+    through `retry`. If `retry` is None, the error is raised instead.
     """
 
     def ask_again(path: str) -> Any:
@@ -161,8 +164,8 @@ def begin_changes(
 ) -> Any:
     """Starts a ZooKeeper transaction with `changes`, and returns kazoo's asynchronous result.
 
-    `known` maps paths to their expected versions, and the transaction fails if a version differs. The response has one
-    result for each entry of `known`, followed by one for each change.
+    `known` maps znode paths to expected versions. The transaction fails if one of these znodes has another version. The
+    response has one result for each entry of `known`, followed by one for each change.
     """
     transaction = client.transaction()
     for path, version in known.items():

@@ -98,9 +98,9 @@ def read_cluster(tree: Tree, brokers: Sequence[OldBroker]) -> OldCluster:
 def old_release(tree: Tree, brokers: Sequence[OldBroker]) -> str:
     """Returns the oldest Kafka release that the old brokers might be running.
 
-    The release is taken from inter.broker.protocol.version. If no broker sets that property, the topics decide: if any
-    topic has an id, the result is the first release with topic ids. Otherwise it is the oldest supported release. The
-    guess may be too old, which is harmless.
+    The release is taken from inter.broker.protocol.version. If no broker sets that property, the release is guessed
+    from the topics. If any topic has an id, the result is the first release with topic ids. Otherwise it is the oldest
+    supported release. The guess may be too old, which is harmless.
     """
     named = [broker.settings.get("inter.broker.protocol.version", "") for broker in brokers]
     releases = [".".join(text.split("-")[0].split(".")[:2]) for text in named if text]
@@ -118,7 +118,7 @@ def release_number(release: str) -> tuple[int, ...]:
 def secrets_of(brokers: Sequence[OldBroker]) -> Secrets:
     """Returns each broker's `password.encoder.secret`, by broker id.
 
-    The first broker's secret is also returned under the key `<default>`, to decrypt the cluster-wide settings.
+    The result also maps `<default>` to the first of these secrets, which is used to decrypt the cluster-wide settings.
     """
     with_secret = [broker for broker in brokers if PASSWORD_SECRET in broker.settings]
     secrets = {str(broker.id): broker.settings[PASSWORD_SECRET] for broker in with_secret}

@@ -26,7 +26,7 @@ from zookeeper.migration.znodes.cluster import read_controller_epoch
 from zookeeper.migration.znodes.topics import DELETED_TOPICS
 
 CONTROLLERS: Final = 3
-"""The default number of controllers: the fewest that survive one failure.
+"""The default number of controllers: the smallest quorum that tolerates one failure.
 
 Additional controllers only slow the quorum down.
 """
@@ -42,7 +42,8 @@ class MigrationOptions(NamedTuple):
     absent: frozenset[int] = frozenset()
     """The ids of brokers that are gone for good, and are not migrated."""
     insecure_ignore: frozenset[str] = frozenset()
-    """The unsupported security or durability settings that the new nodes may ignore (`--insecure-ignore`)."""
+    """The unsupported settings that the new nodes may ignore, although they affect security or durability
+    (`--insecure-ignore`)."""
 
 
 class Plan(NamedTuple):

@@ -199,7 +199,7 @@ def free_ports(brokers: Sequence[OldBroker], controllers: Mapping[int, str]) -> 
 
 
 def new_properties(broker: OldBroker, quorum: Quorum) -> str:
-    """Returns the text of the new node's property file, converted from the old broker's."""
+    """Returns the text of the new node's property file, converted from the old broker's file."""
     settings = broker.settings
     replaced = {
         **successors(settings),

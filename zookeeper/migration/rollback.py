@@ -1,7 +1,8 @@
-"""Plans the znode changes that let the old brokers resume from the cluster's current state.
+"""Plans the znode changes that roll back a migration from ZooKeeper. Afterwards the old, ZooKeeper-based brokers can
+resume from the cluster's current state.
 
-The desired znodes are built from the KRaft metadata and compared with the existing znodes. So an interrupted rollback
-continues where it stopped. /controller, which locks old brokers out, is removed last.
+The desired znodes are built from the KRaft metadata, and only their differences from the existing znodes are written.
+So an interrupted rollback continues where it stopped. /controller, which locks old brokers out, is removed last.
 """
 
 from __future__ import annotations

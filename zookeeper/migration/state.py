@@ -1,8 +1,8 @@
 """Checks whether a cluster's state in ZooKeeper allows a migration or a rollback.
 
 After a migration, /controller is a persistent znode that Barnabas has written. An old broker that is started by mistake
-then believes that a controller exists, and waits for it instead of leading with stale metadata. Kafka's own migration
-locks its brokers out in the same way.
+then believes that a controller exists, and waits for that controller instead of leading with stale metadata. Kafka's
+own migration locks the old brokers out in the same way.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ OWNER: Final = "barnabas"
 NO_BROKER: Final = 2**31 - 1
 """The controller id that a migration writes to /controller.
 
-No broker may have this id, or that broker would consider itself the controller.
+This id must not belong to any broker, because that broker would consider itself the controller.
 """
 
 
@@ -42,8 +42,8 @@ def is_claimed(tree: Tree) -> bool:
 
 
 def is_claimed_with(tree: Tree, content: bytes) -> bool:
-    """Whether a migration has written the /controller znode, and each JSON field of the znode has the same value in
-    `content`.
+    """Whether a migration has written the /controller znode, and `content` contains all of the znode's JSON fields with
+    the same values.
 
     `content` may have additional fields, because older Barnabas versions wrote fewer fields to the znode.
     """

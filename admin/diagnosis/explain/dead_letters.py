@@ -1,4 +1,4 @@
-"""Explains the state of a share group's dead letter topic, including why it cannot receive records."""
+"""Explains the state of a share group's dead letter topic, including anything that keeps records from reaching it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Collects the facts for `explain group`: its last rebalance, the members that it waits for, and its lag.
+"""Collects the facts for `explain group`: a group's last rebalance, the members that it waits for, and its lag.
 
 `group_sentences.py` turns these facts into sentences.
 """
@@ -31,7 +31,8 @@ from protocol.ids import TopicPartition
 
 RECORDS: Final = 100_000
 BYTES_MAX: Final = 16 << 20
-"""The most bytes to read from the end of the group's `__consumer_offsets` partition, in search of past rebalances."""
+"""The maximum number of bytes to read from the end of the group's `__consumer_offsets` partition, in search of past
+rebalances."""
 SAMPLE_INTERVAL_S: Final = 1.0
 STOPPED_STATIC_EPOCH: Final = -2
 """The epoch of a static member that has stopped, and whose partitions are reserved for its return (KIP-848)."""
@@ -79,9 +80,10 @@ class GroupFacts(msgspec.Struct, kw_only=True):
     coordinator: int
     members: list[str]
     is_simple: bool = False
-    """Whether the group has only offsets, committed by a tool or by consumers that assign partitions manually."""
+    """Whether the group only stores offsets. Such offsets are committed by a tool, or by consumers that assign
+    partitions manually."""
     waits_for: list[str] = []
-    """The members that have not reached the target assignment. Classic groups do not report them."""
+    """The members that have not reached the target assignment. Always empty for a classic group."""
     stopped: list[str] | UnsetType = UNSET
     """The static members that have stopped. Classic groups do not report them."""
     rejected: list[rejected_members.RejectedMember] | UnsetType = UNSET
@@ -210,7 +212,7 @@ def _is_unavailable(lag: PartitionLag) -> bool:
 
 
 def _uncommitted(lags: Sequence[PartitionLag]) -> list[Uncommitted]:
-    """Returns the partitions with records but no committed offset, largest first."""
+    """Returns the partitions with records but no committed offset, sorted by descending record count."""
     found = [
         Uncommitted(
             partition=str(each.partition),
@@ -226,7 +228,8 @@ def _uncommitted(lags: Sequence[PartitionLag]) -> list[Uncommitted]:
 def _find_unowned(group: Group, lags: Sequence[PartitionLag]) -> list[str]:
     """Returns the subscribed partitions of a stable group that are assigned to no member.
 
-    Returns none for streams groups, which assign tasks, or if a member's assignment cannot be read.
+    The list is empty for a streams group, because such a group assigns tasks instead. It is also empty if a member's
+    assignment cannot be read.
     """
     subscribed = {topic for member in group.members for topic in member.subscribed}
     owned = {each for member in group.members for each in member.assignment}

@@ -1,8 +1,9 @@
-"""Puts the facts about a group into sentences, for `explain group` and the console. Pure.
+"""Puts the facts about a group into sentences, for `explain group` and the console. Does no I/O.
 
 The cluster sees members and committed offsets, but not what an application has read or why it behaves as it does. So
-the sentences state only those facts, and say "unknown" for the rest. `tests/unit/admin/diagnosis/test_group_truth.py`
-runs simulated applications, and compares the sentences with what these applications have really done.
+the sentences state only what the cluster sees, and say "unknown" for the rest.
+`tests/unit/admin/diagnosis/test_group_truth.py` runs simulated applications, and compares the sentences with what these
+applications have really done.
 """
 
 from __future__ import annotations
@@ -119,7 +120,7 @@ def _describe_lag(facts: GroupFacts) -> Iterator[str]:
 
 
 def _describe_state(lag: Lag, facts: GroupFacts) -> str:
-    """Returns a phrase about who reads a lagging partition, such as `assigned to X, which has stopped`.
+    """Describes the consumer of a lagging partition, in a phrase such as `assigned to X, which has stopped`.
 
     The caller combines the partitions with the same phrase into one sentence.
     """

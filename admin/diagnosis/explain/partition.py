@@ -45,7 +45,7 @@ class PartitionFacts(msgspec.Struct, kw_only=True):
     high_watermark: int | None = None
     last_stable: int | None = None
     transactions: list[OpenTransaction] = []
-    """The open transactions. The first one holds back the last stable offset."""
+    """The partition's open transactions. The first in the list holds back the last stable offset."""
     has_history: bool = False
     """Whether the leader reports when replicas left the ISR."""
 

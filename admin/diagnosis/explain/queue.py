@@ -1,4 +1,5 @@
-"""Explains a share group's backlog: which member has acquired which records, how often, and since when.
+"""Explains a share group's backlog: which member has acquired which records, when it did so, and how often the records
+were delivered.
 
 Kafka's protocol shows only start offsets and lag. The in-flight records come from the leaders' `/diagnosis` pages.
 """
@@ -57,7 +58,7 @@ class LockTimeout(msgspec.Struct, kw_only=True):
     records: int
     """How many records of one fetch were still unacknowledged when their lock expired."""
     max_records: int
-    """How many records the member had asked for, in the fetch whose lock expired."""
+    """How many records the member had asked for when it fetched the records whose lock expired."""
     is_strict: bool
     """Whether the partition's leader currently limits each fetch to the number of records that the member asks for.
 
@@ -67,7 +68,7 @@ class LockTimeout(msgspec.Struct, kw_only=True):
     lock_limit_ms: int | None = None
     """The longest lock duration that the leader allows.
 
-    This field and `lock_ms` are None if the user may not see the settings.
+    This field and `lock_ms` are None if the user may not see the settings that hold these values.
     """
 
 
@@ -89,10 +90,10 @@ class SharePartitionFacts(msgspec.Struct, kw_only=True):
     is_full: bool = False
     """Whether the partition has reached its limit of in-flight records.
 
-    No new records are then delivered until the oldest are done.
+    No new records are then delivered until the oldest in-flight records have been processed.
     """
     is_delayed: bool = False
-    """Whether records are not delivered yet because their delay, barnabas.share.delay.ms, has not passed."""
+    """Whether some records are held back because they are younger than barnabas.share.delay.ms."""
     lock_timeout: LockTimeout | None = None
 
 

@@ -1,4 +1,4 @@
-"""The part of `explain group` that says which members the group has recently rejected, and what to change."""
+"""The part of `explain group` that says which members the group has recently rejected, and how to fix the cause."""
 
 from __future__ import annotations
 

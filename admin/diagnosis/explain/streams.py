@@ -18,7 +18,7 @@ _WITH_CAUSE: Final = "Creation failed"
 
 
 class WaitingTask(msgspec.Struct, kw_only=True):
-    """An active task of a streams group that is assigned to a member, but that the member does not own yet."""
+    """In a streams group, an active task that is assigned to a member, but that the member does not own yet."""
 
     task: str
     target: str

@@ -20,8 +20,8 @@ from protocol.ids import TopicPartition
 ABOVE_MEAN: Final = 1.25
 """A broker counts as overloaded if its load is above this multiple of the mean.
 
-The value is well above the tolerance of `cluster rebalance`, so that the finding does not keep appearing and
-disappearing.
+The value is well above the tolerance of `cluster rebalance`, so that `doctor`'s finding about the imbalance does not
+keep appearing and disappearing.
 """
 _MEASURES: Final = (("bytes", 100_000_000), ("replicas", 10), ("leaders", 10))
 """The measures by which brokers are compared.
@@ -67,8 +67,8 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
 def _problems(loads: dict[int, Load]) -> dict[str, tuple[float, str]]:
     """Returns the imbalances among the brokers, keyed by kind: `empty`, `bytes`, `replicas` or `leaders`.
 
-    Each value is (magnitude, text for the finding). The magnitude is the number of empty brokers, or the load of the
-    fullest broker.
+    Each value is (magnitude, text for the finding). For `empty`, the magnitude is the number of brokers without
+    replicas. For the other kinds, it is the highest load of any broker.
     """
     found: dict[str, tuple[float, str]] = {}
     empty = [broker for broker, load in loads.items() if not load.replicas]
@@ -102,8 +102,8 @@ def _do_leaders_return(snapshot: Snapshot) -> bool:
 def _list_brokers(snapshot: Snapshot) -> dict[int, Broker]:
     """Describes the brokers for the rebalance planner.
 
-    Each broker is modelled as one log directory of unlimited size. Disk limits are ignored here, because `cluster
-    rebalance` reports them itself.
+    Each broker is modelled as one log directory of unlimited size. Disk limits are ignored here, because
+    `cluster rebalance` reports those limits itself.
     """
     hosts = list_hosts(snapshot)
     return {

@@ -1,4 +1,4 @@
-"""Checks for certificates that expire soon: those of listeners, of CAs, and the caller's own."""
+"""Checks whether the certificates of listeners, of CAs or of this client expire soon."""
 
 from __future__ import annotations
 

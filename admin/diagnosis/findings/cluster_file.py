@@ -1,4 +1,4 @@
-"""Checks that the brokers have applied their cluster file, which declares resources such as topics."""
+"""Checks that the brokers have applied their cluster files. A cluster file declares resources such as topics."""
 
 from __future__ import annotations
 
@@ -13,7 +13,8 @@ from admin.diagnosis.snapshot import Snapshot
 from protocol.extensions.apply_status import ApplyState, ApplyStatus
 
 PENDING_MS: Final = 120_000
-"""How long a broker's cluster file may stay unapplied before this is reported.
+"""How long the changes in a broker's cluster file may stay unapplied before the finding becomes a warning instead of a
+note.
 
 A short delay is normal at each start, and between an edit of the file and `barnabas apply`.
 """

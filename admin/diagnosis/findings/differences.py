@@ -1,7 +1,7 @@
 """Reports partitions whose replicas have different records at the same offset.
 
-It does not recommend which replica to keep, because the majority may be wrong. For example, two disks that were
-restored to an older state outnumber the one intact disk.
+It does not recommend which replica to keep, because the majority may be wrong. For example, two of three disks may have
+been restored to an older state.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Adapts remedies to a cluster that `barnabas init` has set up, where one command replaces several manual steps."""
+"""Adapts the findings' remedies to a cluster that was set up with `barnabas init`.
+
+In such a cluster, one command replaces several manual steps.
+"""
 
 from __future__ import annotations
 

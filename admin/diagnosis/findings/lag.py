@@ -1,6 +1,6 @@
 """Checks for two kinds of lag problems.
 
-- A group's or queue's records wait too long.
+- Records wait too long for a consumer group or a share group to read them.
 - Retention will soon delete unread records.
 """
 
@@ -109,7 +109,8 @@ def find_undecided(snapshot: Snapshot) -> Iterator[FindingKey]:
     """Yields the keys of the consumer lag findings that can be neither confirmed nor ruled out yet.
 
     A group's coordinator judges the lag from samples of the group's offsets. While the coordinator has only a few
-    samples, it can miss a problem. So `doctor --watch` must not treat an earlier alert with such a key as resolved.
+    samples, it can miss a problem. So `doctor --watch` must not report an earlier alert as resolved while this function
+    yields the alert's key.
     """
     yield from ((kinds.GROUP_STUCK, "", each.group) for each in snapshot.backlogs)
     for each in snapshot.lags:

@@ -1,6 +1,6 @@
 """Checks what would stop if a single machine were lost, using the rules of the `can-stop` command.
 
-It looks only at where the replicas and voters are placed, and assumes that all nodes are running and in sync. So
+The check looks only at where the replicas and voters are placed, and assumes that all nodes are running and in sync. So
 restarting a node does not change the findings.
 """
 
@@ -25,12 +25,12 @@ from protocol.extensions.node_status import HOSTS
 from protocol.features import KRAFT_VERSION
 
 MACHINES_MIN: Final = 3
-"""The fewest machines with which a cluster can tolerate the loss of any one machine.
+"""The minimum number of machines that a cluster needs to tolerate the loss of any one of them.
 
 In a smaller cluster, the findings about machine loss are notes instead of warnings.
 """
 _UNAVOIDABLE: Final = Allowances(single_replica=True, min_isr_equals_replicas=True)
-"""The risks that the check for the loss of a machine ignores, such as topics with a single replica.
+"""The risks to ignore when checking whether a machine can be lost, such as topics with a single replica.
 
 Moving replicas cannot remove these risks, and other findings already report them.
 """
@@ -54,7 +54,7 @@ def list_hosts(snapshot: Snapshot) -> dict[int, str | None]:
 def find_topics_sharing_machines(snapshot: Snapshot) -> list[Topic]:
     """Returns the topics that have several replicas of a partition on one machine.
 
-    The collector fetches more details about these topics.
+    `collect_shared_machines` fetches the min.insync.replicas of these topics.
     """
     machines = find_machines(list_hosts(snapshot))
     if len(set(machines.values())) == len(machines):

@@ -1,4 +1,4 @@
-"""Reports the faults that nodes have detected: hanging or slow disks, and ports that other nodes cannot reach."""
+"""Reports the faults that nodes have detected: disks that hang or are slow, and ports that other nodes cannot reach."""
 
 from __future__ import annotations
 
@@ -44,8 +44,8 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
 def find_closed_ports(snapshot: Snapshot) -> list[UnreachableListener]:
     """Returns the listeners that other nodes report as unreachable.
 
-    A fenced broker's listeners are left out, because that broker has its own finding. What a fenced broker reports
-    about other nodes is ignored too. If it is cut off from the network, it reports them all as unreachable.
+    A fenced broker's listeners are left out, because that broker has its own finding. Reports from a fenced broker are
+    ignored too: a broker that is cut off from the network finds all other nodes unreachable.
     """
     reports = {each.id: each.health.report for each in snapshot.brokers if not each.is_fenced}
     return [each for each in find_unreachable(reports, FAULT_AFTER_MS) if each.listener.node in reports]

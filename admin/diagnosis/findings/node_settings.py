@@ -1,4 +1,8 @@
-"""Checks that all nodes have the same retention and durability settings, and that the operator has chosen them."""
+"""Checks that all nodes have the same retention and durability settings.
+
+Also reports if retention is on hold. A hold lasts until the operator chooses a retention time for restored or adopted
+data.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Reports nodes whose settings give everyone access, in a cluster that `barnabas init` has set up."""
+"""Reports nodes whose settings give everyone access. This applies only to clusters set up by `barnabas init`."""
 
 from __future__ import annotations
 

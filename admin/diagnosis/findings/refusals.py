@@ -60,7 +60,7 @@ _INVALID_REQUESTS: Final = {
         "set its SASL mechanism to one of the listener's sasl.enabled.mechanisms (after `init`, SCRAM-SHA-512)",
     ),
 }
-"""The finding's text and remedy for each error code of an invalid request."""
+"""Maps the error code of an invalid request to the text and remedy of a `doctor` finding."""
 _OTHER_INVALID_REQUEST: Final = ("a client's requests fail with {error}", "check the applications' logs for the cause")
 
 
@@ -330,4 +330,4 @@ _DESCRIPTIONS: Final = {
     RefusalKind.EXPIRED: _describe_expired,
     RefusalKind.MEMBER: _describe_members,
 }
-"""The function that returns the finding's text and remedy, for each kind of refusal."""
+"""Maps each kind of refusal to a function that returns the text and remedy of a `doctor` finding."""

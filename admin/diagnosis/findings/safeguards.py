@@ -26,8 +26,8 @@ from protocol.ids import TopicPartition
 class Case(NamedTuple):
     """The facts from which `doctor` writes its advice about an active safeguard.
 
-    A safeguard is a protection against data loss that a broker activates. `subject` names what is affected, such as a
-    partition. If several things are affected, it names the first.
+    A broker activates a safeguard to prevent data loss. `subject` names what is affected, such as a partition. If
+    several things are affected, `subject` names the first.
     """
 
     snapshot: Snapshot
@@ -109,7 +109,7 @@ def _return_backup_store(case: Case) -> str:
 
 
 def _return_tiered_store(case: Case) -> str:
-    """Returns the remedy for a broker that finds a different object store for tiered storage than it used before.
+    """Returns the remedy for a broker whose tiered storage now leads to a different object store than before.
 
     `case.subject` is the word `store`, followed by the new store's id.
     """

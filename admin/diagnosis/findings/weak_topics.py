@@ -1,7 +1,7 @@
 """Finds topics that are less durable than the cluster's defaults. Only clusters set up by `barnabas init` are checked.
 
-A topic is not reported if the operator has accepted its lower durability. Each topic has its own finding. That way,
-`doctor --watch` sends an alert for a newly affected topic even while other topics are already reported.
+A topic is not reported if the operator has accepted its lower durability. Each finding is about a single topic. That
+way, `doctor --watch` sends an alert for a newly affected topic even while other topics are already reported.
 
 If the nodes have different defaults, topics are compared with the least durable default. For example, the first node of
 a cluster may default to one replica, and a newly added node to three. Topics with one replica are not reported in that
@@ -60,7 +60,7 @@ def count_promised_replicas(snapshot: Snapshot) -> int:
 
     This is the lowest default.replication.factor among the brokers, but at most the number of brokers.
 
-    Brokers that are down are counted too, so that restarting a broker neither raises nor clears a finding.
+    Brokers that are down are counted too, so that restarting a broker does not change the findings.
     """
     return min(min(_read_numbers(snapshot, "default.replication.factor"), default=1), len(snapshot.brokers))
 
@@ -78,7 +78,7 @@ def _find_missing_minimum(snapshot: Snapshot, defaults: _Defaults) -> Iterator[F
     """Advises the operator to set barnabas.topic.min.replicas, which older releases of `barnabas init` did not set.
 
     The advice is given only if topics default to three or more replicas. An operator who wants no minimum can silence
-    the advice by setting the key to 1.
+    the advice by choosing the value 1.
     """
     if defaults.replicas >= _GROWN_REPLICAS and any(MIN_REPLICAS in each.default_keys for each in snapshot.brokers):
         yield Finding(

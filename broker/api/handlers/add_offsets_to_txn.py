@@ -21,7 +21,7 @@ FENCED_VERSION: Final = 2
 CLIENT_VERSION: Final = 0
 """The producer's transaction protocol version (KIP-890), as this handler passes it to the transaction coordinator.
 
-A constant is enough, because producers that use version 2 never send AddOffsetsToTxn.
+A constant is enough, because producers that use transaction protocol version 2 never send AddOffsetsToTxn.
 """
 
 

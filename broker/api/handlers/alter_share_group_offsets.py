@@ -1,4 +1,4 @@
-"""AlterShareGroupOffsets (API key 91), version 0: sets the start offsets of a share group without members (KIP-932)."""
+"""AlterShareGroupOffsets (API key 91), version 0: sets the start offsets of an empty share group (KIP-932)."""
 
 from __future__ import annotations
 

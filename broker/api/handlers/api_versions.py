@@ -1,9 +1,9 @@
 """ApiVersions (API key 18), versions 0-5: the APIs of this listener, and the cluster's features.
 
 `broker.api.dispatch` handles unknown versions. From version 3, the client sends its software name and version, which
-are validated (KIP-511). Before version 4, features with a minimum level of 0 are omitted, because those clients cannot
-parse them (KAFKA-17492). From version 5, a client may name the cluster and broker that it expects. The client
-bootstraps again if it has reached a different cluster or broker.
+are validated (KIP-511). Before version 4, features with a minimum level of 0 are omitted, because clients that send the
+older versions cannot parse them (KAFKA-17492). From version 5, a client may name the cluster and broker that it
+expects. The client bootstraps again if it has reached a different cluster or broker.
 """
 
 from __future__ import annotations
@@ -85,7 +85,9 @@ def _response(
 def _encoded_response(
     version: int, served: ApiRanges, has_telemetry: bool, levels: FeatureLevels, epoch: int
 ) -> EncodedResponse:
-    """Returns the encoded ApiVersions response. It is cached, because every new connection requests it."""
+    """Returns the encoded ApiVersions response. The result is cached, because clients send ApiVersions on every new
+    connection.
+    """
     return encode_response(_response(version, served, has_telemetry, levels, epoch), version)
 
 

@@ -1,7 +1,7 @@
 """Handles Barnabas's private API on a broker listener. The API is named BarnabasBackup, but is not only for backups.
 
-Each request contains one call, such as `CompareReplicas` or `RecopyLog`. A tag in the call names the call's type, and
-decides which component handles the call.
+Each request contains one call, such as `CompareReplicas` or `RecopyLog`. Each call has a tag that names its type. The
+tag decides which component handles the call.
 
 Every call needs the ClusterAction permission, except for `ReadSeries`, which reads time series.
 """
@@ -17,7 +17,7 @@ from protocol.errors import ApiError, ErrorCode
 from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse, read_call_tag
 
 CLIENT_CALL_BYTES_MAX: Final = 1 << 16
-"""The largest call that the private API parses before it checks the sender's ClusterAction permission.
+"""The size limit for a call that the private API parses before it checks the sender's ClusterAction permission.
 
 ReadSeries calls do not need that permission, so they must fit within this size.
 """

@@ -1,9 +1,9 @@
 """The broker's validation of configuration changes, before the controller stores them.
 
-A change for one broker must be sent to that broker, because no other node can validate the resulting settings. So this
-module rejects a change that names another broker's id. It also checks that this node could run with the new settings,
-whether they are for this broker or are cluster-wide defaults. Each resource is checked separately, and results are in
-request order. Counterpart: ConfigAdminManager.
+A change to one broker's settings must be sent to that broker, because no other node can validate the resulting
+settings. So this module rejects a change that names another broker's id. It also checks that this node could run with
+the new settings, whether they are for this broker or are cluster-wide defaults. Each resource is checked separately,
+and results are in request order. Counterpart: ConfigAdminManager.
 """
 
 from __future__ import annotations
@@ -73,8 +73,8 @@ def alter(
 
 
 def _authorize(resource: NamedResource, context: RequestContext) -> None:
-    """Raises ApiError unless the sender may alter a broker or logger resource. The controller authorizes the other
-    resource types.
+    """Raises ApiError if the resource is a broker or a broker's logger, and the sender may not alter it. The controller
+    authorizes the other resource types.
     """
     if resource.resource_type in (ResourceType.BROKER, ResourceType.BROKER_LOGGER):
         context.require(Operation.ALTER_CONFIGS, AclResource.CLUSTER)
@@ -85,7 +85,7 @@ async def _alter_stores(
 ) -> Any:
     """Handles a configuration change that names key stores or certificates.
 
-    These are loaded and checked first. Then `_alter` handles the request like any other.
+    The key stores and certificates are loaded and checked first. Then `_alter` handles the request like any other.
     """
     problems: dict[int, ApiError] = {}
     for resource in request.resources:

@@ -1,6 +1,6 @@
 """ConsumerGroupDescribe (API key 69), versions 0-1: consumer groups with their members and assignments (KIP-848).
 
-If the consumer protocol is disabled, DescribeGroups describes these groups instead. Counterpart:
+If the consumer protocol is disabled, clients must use DescribeGroups for these groups instead. Counterpart:
 KafkaApis.handleConsumerGroupDescribe.
 """
 

@@ -1,7 +1,7 @@
 """Authorization and error responses shared by the delegation token APIs.
 
 A client may not use these APIs if it is unauthenticated, or if it authenticated with a token (KIP-48). The node that
-receives the client's request checks both conditions (`may_ask`).
+receives the client's request rejects both kinds of client (`may_ask`).
 
 That node may then forward the request to the controller. The controller cannot see the client's connection, so it
 checks only two things about the client (`refusal`):

@@ -1,7 +1,7 @@
 """DeleteGroups (API key 42), versions 0-3: deletes empty groups and their offsets (KIP-229).
 
-Apache Kafka writes a single batch of tombstones to each affected `__consumer_offsets` partition. If a batch is too
-large, none of its groups is deleted. This handler deletes a few groups at a time instead.
+Apache Kafka writes a single batch of tombstones to each affected `__consumer_offsets` partition. If that batch is too
+large, none of the groups in the batch is deleted. This handler deletes a few groups at a time instead.
 """
 
 from __future__ import annotations

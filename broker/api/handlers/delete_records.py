@@ -1,8 +1,8 @@
 """DeleteRecords (API key 21), versions 0-2: advances the log start offsets of partitions (KIP-107).
 
-Offset -1 means the high watermark. The response is sent when the new start offset is on this broker's disk, and every
-other live replica has it too. If that takes too long, the partition gets REQUEST_TIMED_OUT. The next retention run
-deletes the segments below the new start offset. Internal and compact-only topics are rejected.
+Offset -1 means the high watermark. The response is sent once this broker has written the new start offset to disk, and
+every other live replica has adopted that offset. If that takes too long, the partition gets REQUEST_TIMED_OUT. The next
+retention run deletes the segments below the new start offset. Internal and compact-only topics are rejected.
 
 Counterpart: ReplicaManager.deleteRecords, Partition.deleteRecordsOnLeader, DelayedDeleteRecords. Kafka may respond up
 to a minute before it writes the new start offset to its checkpoint file.
@@ -30,7 +30,7 @@ NO_LOW_WATERMARK: Final = -1
 
 
 class _Deletion:
-    """The deletion in one partition. `offset` is the new log start offset, once it is known."""
+    """The deletion of records from one partition. `offset` is the new log start offset, once it is known."""
 
     __slots__ = ("has_advanced", "offset", "replica", "result")
 
@@ -165,7 +165,8 @@ def _finish(
 def _audit(made: list[_Deletion], context: RequestContext) -> None:
     """Writes the deletions to the audit log, without waiting for the followers.
 
-    The leader has already deleted the records. So the entry is needed even if the wait for the followers times out.
+    The leader has already deleted the records. So they must be logged as deleted even if the wait for the followers
+    times out.
     """
     by_topic: dict[str, dict[int, int]] = {}
     for each in made:

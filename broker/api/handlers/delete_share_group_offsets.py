@@ -1,4 +1,6 @@
-"""DeleteShareGroupOffsets (API key 92), version 0: deletes topics' offsets from an empty share group (KIP-932)."""
+"""DeleteShareGroupOffsets (API key 92), version 0: deletes an empty share group's offsets for the given topics
+(KIP-932).
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""Decides whether a denied Metadata or FindCoordinator request is harmless, or stops the client from working.
+"""Decides whether a denied Metadata or FindCoordinator request is harmless, or whether the denial stops the client from
+working.
 
 Client libraries repeat these requests automatically, even when the application does not need the answer. For example,
 they keep asking about a topic that the application used only once. So repeated denials alone do not show that the
@@ -17,8 +18,8 @@ from protocol.extensions.refusals import RefusalKey, RefusalKind
 
 
 def assess_denied_lookup(context: RequestContext, resource: ResourceType, names: Iterable[str]) -> None:
-    """Marks a denied Metadata or FindCoordinator request as harmless, if the same connection produces or fetches
-    records.
+    """Marks a denied Metadata or FindCoordinator request as harmless if the client also produces or fetches records on
+    the same connection.
 
     `names` are the denied topics or groups. The authorizer has already recorded the denials in the node's table of
     refused requests, and this function marks those entries. The table's size is limited, so some names may have no

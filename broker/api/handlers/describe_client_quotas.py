@@ -29,7 +29,9 @@ _ORDER_OF_FEW: Final = ("consumer_byte_rate", "controller_mutation_rate", "reque
 _ORDER_OF_ALL: Final = ("producer_byte_rate", "consumer_byte_rate", "controller_mutation_rate", "request_percentage")
 
 Filter = dict[str, object]
-"""A quota filter: the wanted name for each entity type. None stands for the default, and `_ANY_NAME` for any name."""
+"""A quota filter: the wanted name for each entity type. None stands for the default entity, and `_ANY_NAME` for any
+name.
+"""
 
 
 def handle(request: DescribeClientQuotasRequest, context: RequestContext) -> HandlerResult:

@@ -2,9 +2,9 @@
 metrics subscriptions and loggers.
 
 Every key is returned with its source. On request, the response also has the key's documentation, and its synonyms in
-order of precedence. Sensitive values are omitted. A broker describes only itself, so clients must ask each one.
-`node_status.py` adds private keys that report the node's status. Counterpart: ConfigHelper (KIP-133, KIP-226,
-KIP-1142).
+order of precedence. Sensitive values are omitted. A broker describes only itself, so clients must ask each broker for
+its own settings. `node_status.py` adds Barnabas-specific config keys that report the node's status. Counterpart:
+ConfigHelper (KIP-133, KIP-226, KIP-1142).
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ def handle(request: DescribeConfigsRequest, context: AnyContext) -> HandlerResul
 async def _handle_slowly(request: DescribeConfigsRequest, context: AnyContext) -> EncodedResponse:
     """Describes many resources in time slices, so that other requests are served in between.
 
-    Such large requests are common: monitoring tools ask for all topics every few seconds.
+    Requests for many resources are common: monitoring tools ask for all topics every few seconds.
     """
     response = LongResponse(DescribeConfigsResponse(), context.api_version, context.node.clock)
     for resources in slices(request.resources, RESOURCES_AT_ONCE):
@@ -152,8 +152,8 @@ def _describe_public(status: Status[Any], request: DescribeConfigsRequest, conte
 def _is_allowed_alone(resource: Resource, status: Status[Any] | None, context: AnyContext) -> bool:
     """Whether the sender may read a node status even without the DescribeConfigs permission.
 
-    A node status is a private DescribeConfigs key that reports the node's state. For some statuses, the weaker
-    permission Describe on the cluster is enough. This exception applies only if that status is the only key
+    A node status is a Barnabas-specific DescribeConfigs key that reports the node's state. For some statuses, the
+    weaker permission Describe on the cluster is enough. This exception applies only if that status is the only key
     requested for a specific broker.
     """
     if status is None or status.access is not Access.DESCRIBE or not _is_one_broker(resource):

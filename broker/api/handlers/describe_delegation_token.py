@@ -2,7 +2,7 @@
 
 If the request names users (`owners`), a token is listed only if one of them is its owner, requester or renewer.
 
-Only brokers serve this API. Kafka's controllers advertise it, but fail its requests. Counterpart:
+Only brokers serve this API. Kafka's controllers advertise it, but answer it with an error. Counterpart:
 KafkaApis.handleDescribeTokensRequest.
 """
 

@@ -37,7 +37,7 @@ def handle(request: DescribeGroupsRequest, context: RequestContext) -> HandlerRe
         return context.node.groups.describe_groups(client_of(context), group_ids)
 
     async def respond_slowly() -> DescribeGroupsResponse:
-        """Describes many groups in batches, because monitoring tools request all groups at once."""
+        """Describes the groups a portion at a time, because monitoring tools ask for all groups in one request."""
         return respond(await query_in_batches(allowed, GROUPS_AT_ONCE, describe))
 
     return respond_slowly() if len(allowed) > GROUPS_AT_ONCE else map_result(describe(allowed), respond)

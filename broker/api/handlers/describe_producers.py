@@ -3,8 +3,8 @@
 The response has each producer's last sequence number. That number can be too low if compaction has removed the
 producer's last batch.
 
-Followers use this API to correct their own producer state, so they need to know which numbers to trust. If a follower
-adds a tagged field to its request, the leader also lists the producers whose number may be too low
+Followers use this API to correct their own producer state, so they need to know which sequence numbers to trust. If a
+follower adds a tagged field to its request, the leader also lists the producers whose sequence number may be too low
 (protocol/extensions/certain_sequences.py).
 
 Counterpart: KafkaApis.handleDescribeProducersRequest, UnifiedLog.activeProducers.

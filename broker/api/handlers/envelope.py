@@ -49,8 +49,9 @@ async def handle(request: EnvelopeRequest, context: ControllerContext) -> asynci
 
 
 def _refusal(forwarded: ForwardedRequest, context: ControllerContext) -> Message | None:
-    """Returns the error response if a forwarded delegation token request is not allowed, otherwise None. The forwarding
-    broker has made the same check, but the controller does not rely on that.
+    """Checks whether the sender of a forwarded delegation token request may make that request. Returns an error
+    response if not, and otherwise None. The forwarding broker has already checked this, but the controller does not
+    rely on it.
     """
     if forwarded.request.SPEC.key not in TOKEN_APIS:
         return None

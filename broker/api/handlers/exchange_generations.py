@@ -1,4 +1,5 @@
-"""Handles the private BarnabasBackup API on a controller listener, where two nodes exchange their generations.
+"""Handles the private BarnabasBackup API on a controller listener. Two nodes use this call to exchange their
+generations.
 
 Each restore from a backup has an id. A node's generation is the id of the restore that produced the node's data.
 """

@@ -23,8 +23,8 @@ def identify_reader(session: FetchSession, params: FetchParams, context: Request
     changed.
 
     A fetch normally skips the session's idle partitions, which have no new records. It neither reads nor authorizes
-    them. Without this function, a consumer would get no error for an idle partition after an ACL change has revoked its
-    access.
+    them. Without this function, a consumer would get no error for an idle partition after an ACL change has revoked the
+    consumer's access.
     """
     authorizer = context.node.authorizer
     connection = context.connection

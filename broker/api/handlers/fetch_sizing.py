@@ -1,5 +1,5 @@
-"""Limits the size of fetch responses to what a distant consumer's network link can carry
-(`broker/network/server/response_limit.py`).
+"""Limits the size of a distant consumer's fetch responses, so that they do not overload its network link. See
+`broker/network/server/response_limit.py`.
 """
 
 from __future__ import annotations
@@ -14,8 +14,8 @@ from protocol.errors import ErrorCode
 def limit_to_link(max_bytes: int, min_bytes: int, context: RequestContext) -> int:
     """Returns `max_bytes`, lowered to the response size that the consumer's network link can carry.
 
-    Only distant consumers are limited in this way. `max_bytes` is never lowered below twice `min_bytes`. A response
-    holds only whole batches, so with a tighter limit it might not reach `min_bytes`.
+    Only distant consumers are limited in this way. `max_bytes` is never lowered below twice `min_bytes`. With a lower
+    limit, a response might not reach `min_bytes`, because it holds only whole batches.
     """
     connection = context.connection
     if connection.is_near or not context.node.config.barnabas_fetch_link_sizing_enable:
@@ -36,7 +36,8 @@ def limit_to_link(max_bytes: int, min_bytes: int, context: RequestContext) -> in
 
 
 class RoundRobinFetchContext(FetchContext):
-    """A context for sessionless fetches that rotates the order in which partitions are read, as a fetch session does.
+    """The `FetchContext` for fetches without a session. Like a fetch session, it rotates the order in which partitions
+    are read.
 
     A consumer without a session may list its partitions in the same order in every fetch. It expects the response to
     have room for all of them. But this broker limits the response size for distant consumers. The first partitions

@@ -1,4 +1,4 @@
-"""The fast path for a consumer's Fetch without a session. It runs no Python code for an idle partition."""
+"""The fast path for a consumer's sessionless Fetch. It runs no Python code for an idle partition."""
 
 from __future__ import annotations
 
@@ -31,8 +31,8 @@ if TYPE_CHECKING:
 
 
 IDLE_FROM: Final = 8
-"""A fetch with at least this many partitions caches the responses for its idle partitions, which have no new records.
-For a smaller fetch, it is cheaper to read every partition each time."""
+"""The responses for idle partitions (those without new records) are cached if a fetch has at least this many
+partitions. For a smaller fetch, it is cheaper to read every partition each time."""
 PARTITIONS_MAX: Final = 10_000
 """The maximum number of partitions in a request on this fast path. A larger request would block the event loop, so the
 general path reads it in slices.
@@ -96,7 +96,7 @@ def fetch_without_session(
 
 
 def _find_idle_responses(params: FetchParams, context: RequestContext) -> IdleResponses | None:
-    """Returns the connection's cache of fetch responses for idle partitions, which have no new records.
+    """Returns the connection's cache of fetch responses for idle partitions (those without new records).
 
     Returns None if an earlier fetch on the connection is still using the cache.
     """
@@ -118,9 +118,9 @@ def _read(
 
     `idle` caches the responses for partitions without new records. A partition in that cache is not read.
 
-    The fast path reads at most `READ_AT_ONCE` partitions. If more need reading, the fetch needs the general path.
-    Before it returns None, this function still reads `READ_AT_ONCE` partitions to fill the cache, unless `idle` is
-    None. The next fetch then has fewer partitions to read, and may stay on the fast path.
+    The fast path reads at most `READ_AT_ONCE` partitions. If more need reading, the fetch needs the general path. Even
+    then, if there is a cache, this function reads `READ_AT_ONCE` partitions to fill it. The next fetch then has fewer
+    partitions to read, and may stay on the fast path.
     """
     if idle is None:
         read = read_partitions(asked, params, context) if len(asked) <= READ_AT_ONCE else None

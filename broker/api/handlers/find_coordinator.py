@@ -1,7 +1,8 @@
 """FindCoordinator (API key 10), versions 0-6: the leader of the partition that a key hashes to.
 
-From version 4, a request may have several keys (KIP-699). The first request creates the internal topic and waits for
-it. While the partition has no reachable leader, the result is COORDINATOR_NOT_AVAILABLE, and clients retry.
+From version 4, a request may have several keys (KIP-699). If the coordinators' internal topic is missing, the handler
+creates the topic and waits for it. While the partition has no reachable leader, the result is
+COORDINATOR_NOT_AVAILABLE, and clients retry.
 
 A key is a group id, a transactional id, or a share partition as GROUP:TOPIC_ID:PARTITION (KIP-932). Only brokers look
 up share partitions, from version 6.
@@ -34,7 +35,7 @@ SHARE: Final = 2
 BATCH_VERSION: Final = 4
 SHARE_VERSION: Final = 6
 KEYS_AT_ONCE: Final = 100
-"""The number of keys that are looked up before the handler checks whether it should yield to the event loop."""
+"""The maximum number of coordinator keys that are looked up in one go. A larger request is handled in time slices."""
 
 _RESOURCES: Final = {GROUP: ResourceType.GROUP, TRANSACTION: ResourceType.TRANSACTIONAL_ID}
 _TOPICS: Final = {GROUP: GROUP_METADATA_TOPIC, TRANSACTION: TRANSACTION_STATE_TOPIC, SHARE: SHARE_STATE_TOPIC}
@@ -79,7 +80,9 @@ def handle(request: FindCoordinatorRequest, context: RequestContext) -> HandlerR
 async def _respond_after_topic_creation(
     request: FindCoordinatorRequest, refused: frozenset[str], context: RequestContext
 ) -> FindCoordinatorResponse:
-    """Creates the coordinators' internal topic, and responds once that topic is available or after a timeout."""
+    """Creates the coordinators' internal topic, waits until that topic is available or a timeout expires, and then
+    responds.
+    """
     topic = _TOPICS[request.key_type]
     context.node.auto_topics.create([topic])
     await context.node.auto_topics.until_served([topic])
@@ -89,8 +92,8 @@ async def _respond_after_topic_creation(
 def _denied_keys(key_type: int, keys: list[str], context: RequestContext) -> frozenset[str]:
     """Returns the requested coordinator keys that must be rejected.
 
-    A group id or transactional id is rejected if the sender may not describe it. A share partition key is rejected if
-    it is malformed, or if the request's version does not support such keys.
+    A group id or transactional id is rejected if the sender lacks Describe permission on it. A share partition key is
+    rejected if it is malformed, or if the request's version does not support such keys.
     """
     if key_type != SHARE:
         return context.refused(Operation.DESCRIBE, _RESOURCES[key_type], keys, str)
@@ -101,7 +104,7 @@ def _denied_keys(key_type: int, keys: list[str], context: RequestContext) -> fro
 
 
 def _share_key(text: str) -> str | None:
-    """Returns the canonical form of a share partition key, which is hashed to find its coordinator.
+    """Returns the canonical form of a share partition key. That form is hashed to find the key's coordinator.
 
     Returns None if the key is malformed.
     """

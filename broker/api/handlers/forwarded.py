@@ -1,7 +1,7 @@
 """Forwards a request unchanged to the active controller, and returns the controller's response.
 
-The table in `broker.api.api` lists these APIs. AlterConfigs and IncrementalAlterConfigs have their own modules, because
-the broker first validates its own settings.
+The table in `broker.api.api` says which APIs are forwarded this way. AlterConfigs and IncrementalAlterConfigs have
+their own modules, because the broker must validate changes to its own settings before it forwards them.
 
 Counterpart: KafkaApis.forwardToController.
 """

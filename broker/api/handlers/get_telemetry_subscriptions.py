@@ -2,11 +2,11 @@
 
 This broker requests cumulative counters, which Prometheus expects; Apache Kafka requests deltas.
 
-The response normally assigns a client instance id. librdkafka logs a message when it gets one. Users of Apache Kafka
-rarely see that message, because Kafka assigns ids only if it has a metrics plug-in. Here nearly every node accepts
-metrics, so nearly every user would see it. To avoid that, librdkafka gets an id only when a subscription asks for its
-metrics. A client without an id still repeats the request periodically, so it learns of subscriptions that are created
-later.
+The response normally assigns a client instance id. librdkafka writes a log line when it gets an id. Users of Apache
+Kafka rarely see that line, because Kafka assigns ids only if it has a metrics plug-in. Nearly every Barnabas node
+accepts metrics, so nearly every user would see the line. To avoid that, librdkafka gets an id only when a subscription
+asks for its metrics. A client without an id still repeats the request periodically, so it learns of subscriptions that
+are created later.
 
 Counterpart: ClientMetricsManager.processGetTelemetrySubscriptionRequest.
 """

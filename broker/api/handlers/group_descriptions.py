@@ -63,7 +63,7 @@ def describe_visible_groups(
         return response_of(hidden + [visible(group) for group in groups])
 
     async def respond_slowly() -> Message:
-        """Describes many groups in batches, because monitoring tools request all groups at once."""
+        """Describes the groups `GROUPS_AT_ONCE` at a time, because monitoring tools ask for all groups together."""
         return respond(await query_in_batches(allowed, GROUPS_AT_ONCE, describe))
 
     return respond_slowly() if len(allowed) > GROUPS_AT_ONCE else map_result(describe(allowed), respond)

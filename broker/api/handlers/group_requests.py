@@ -27,7 +27,9 @@ def client_of(context: RequestContext) -> ClientInfo:
 
 
 def note_rejected_member(context: RequestContext, group_id: str, protocol: GroupType, error: ApiError) -> ApiError:
-    """Records that a joining member was rejected before its request reached the coordinator. Returns `error`."""
+    """Tells the group coordinator that a handler has rejected a joining member without passing its request on. Returns
+    `error`.
+    """
     applicant = Applicant(client_of(context), group_id, protocol.value, is_new=True)
     context.node.groups.member_refusals.on_error(applicant, error)
     return error
@@ -57,7 +59,8 @@ def with_offsets_topic(context: RequestContext, act: Callable[[], T]) -> T | Cor
     """Calls `act` once this broker's metadata has the topic `__consumer_offsets`, or after a short timeout.
 
     The wait matters just after the topic is created. Another broker may learn of the topic first, and tell a client
-    that this broker is its coordinator. The client's request can then arrive before this broker knows the topic.
+    that this broker coordinates the client's group. The client's request can then arrive before this broker knows the
+    topic.
     """
     if context.node.auto_topics.serves(GROUP_METADATA_TOPIC):
         return act()

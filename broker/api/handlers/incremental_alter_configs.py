@@ -1,7 +1,8 @@
 """IncrementalAlterConfigs (API key 44), versions 0-1: set, delete, append to and subtract from configurations.
 
-After local validation (`config_changes`), the controller stores changes for topics, brokers, groups and client metrics.
-Log levels are changed on this node only, and are not stored. Counterpart: ConfigAdminManager (KIP-339, KIP-412).
+This node validates changes to the settings of topics, brokers, groups and client metrics (`config_changes`). The
+controller then stores them. Log levels are changed on this node only, and are not stored. Counterpart:
+ConfigAdminManager (KIP-339, KIP-412).
 """
 
 from __future__ import annotations
@@ -40,8 +41,8 @@ def handle(request: IncrementalAlterConfigsRequest, context: RequestContext) -> 
 def _resolve_lists_from_file(resource: Resource, context: RequestContext) -> None:
     """Turns APPEND and SUBTRACT into SET for list settings whose value comes from this broker's properties file.
 
-    The controller cannot see that file, so the broker has to compute the new list. All other lists are left to the
-    controller, so that concurrent changes do not overwrite each other.
+    The controller cannot see that file, so the broker has to compute the new list. All other list settings are left to
+    the controller, so that concurrent changes do not overwrite each other.
     """
     layers = context.node.dynamic_config.layers
     for each in resource.configs:

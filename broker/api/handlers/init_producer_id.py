@@ -1,8 +1,9 @@
 """InitProducerId (API key 22), versions 0-5: a producer id and epoch for an idempotent or transactional producer.
 
-Without a transactional id, every request gets a new id at epoch 0, and Write permission on any topic is enough. With a
-transactional id, the coordinator assigns the epoch, starting at 0. When another producer starts with the same
-transactional id, the coordinator aborts any open transaction and bumps the epoch, which fences the previous producer.
+Without a transactional id, every request gets a new producer id at epoch 0, and Write permission on at least one topic
+is enough. With a transactional id, the coordinator assigns the epoch, starting at 0. When another producer starts with
+the same transactional id, the coordinator aborts any open transaction and bumps the epoch, which fences the previous
+producer.
 
 Counterpart: KafkaApis.handleInitProducerIdRequest (KIP-98, KIP-360).
 """
@@ -64,8 +65,8 @@ async def _begin_first(
 ) -> ResultOrFuture[InitProducerIdResponse]:
     """Waits until this broker can serve transactional producers, and then handles the InitProducerId request.
 
-    The broker needs two things. Its metadata must have the topic `__transaction_state`, which may have just been
-    created. And it must have producer ids to hand out.
+    The broker must have producer ids to hand out. Its metadata must also have the topic `__transaction_state`, which
+    may have just been created.
 
     If the wait for producer ids times out, the request is handled anyway, because most transactional ids already have a
     producer id. The request then fails only if it needs a new producer id.

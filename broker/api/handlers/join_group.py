@@ -2,7 +2,7 @@
 394, 559, 814).
 
 If `__consumer_offsets` has only just been created, this broker's metadata may not have that topic yet. The request then
-waits briefly for the topic.
+waits briefly for the topic to appear in the metadata.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """ListGroups (API key 16), versions 0-5: the groups that this broker coordinates (KIP-518, KIP-848).
 
-Without Describe on the cluster, a client sees only the groups that it may describe.
+Without the Describe permission on the cluster, a client sees only the groups that it may describe.
 
 Barnabas adds three private tagged fields to the request:
 

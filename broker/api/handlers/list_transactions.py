@@ -1,5 +1,5 @@
-"""ListTransactions (API key 66), versions 0-2: the transactions that this broker coordinates, all or some (KIP-664,
-KIP-994, KIP-1152).
+"""ListTransactions (API key 66), versions 0-2: lists the transactions that this broker coordinates, optionally filtered
+(KIP-664, KIP-994, KIP-1152).
 
 Counterpart: KafkaApis.handleListTransactionsRequest.
 """

@@ -1,6 +1,6 @@
 """Answers DescribeConfigs requests for a node's status.
 
-Each status is requested like a setting, under a name that only Barnabas knows (`protocol/extensions/node_status.py`).
+Each status is requested like a setting, under a Barnabas-specific name (`protocol/extensions/node_status.py`).
 """
 
 from __future__ import annotations
@@ -101,9 +101,8 @@ def describe_status(status: Status[Any], context: AnyContext, *, reads_all_kinds
 
 
 def _require_access(status: Status[Any], context: AnyContext) -> None:
-    """Raises ApiError if the status needs Alter on the cluster and the sender lacks that permission. The
-    DescribeConfigs handler has already checked the weaker permissions (Describe or DescribeConfigs).
-    """
+    """Raises ApiError if reading the status requires the Alter permission on the cluster, and the sender lacks it. The
+    DescribeConfigs handler has already checked the weaker permissions (Describe or DescribeConfigs)."""
     if status.access is Access.ALTER:
         context.require(Operation.ALTER, ResourceType.CLUSTER)
 

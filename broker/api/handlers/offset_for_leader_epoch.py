@@ -1,8 +1,8 @@
 """OffsetForLeaderEpoch (API key 23), versions 2-4: the end offset of a leader epoch in this leader's log.
 
 Followers and consumers use it to detect log divergence (KIP-101, KIP-279, KIP-320). For an epoch that the log does not
-have, the response describes the closest earlier epoch. Followers may query all topics, and consumers only topics that
-they may describe.
+have, the response describes the closest earlier epoch. Followers may query all topics, but consumers need the Describe
+permission on a topic.
 """
 
 from __future__ import annotations

@@ -118,7 +118,7 @@ class PartitionAppend:
     def check_fully(self, now_ms: int, allow_zstd: bool) -> None:
         """Validates the records on a worker thread.
 
-        Unlike `check`, this allows the full configured size for decompressed records.
+        This method applies the configured limit on the size of decompressed records. `check` applies a lower limit.
         """
         rules = self.replica.settings.rules
         try:

@@ -1,5 +1,5 @@
-"""Raft's own APIs on a controller's listener: Vote, BeginQuorumEpoch, EndQuorumEpoch, Fetch and FetchSnapshot on the
-metadata log, DescribeQuorum, AddRaftVoter, RemoveRaftVoter, UpdateRaftVoter.
+"""The Raft APIs on a controller's listener: Vote, BeginQuorumEpoch, EndQuorumEpoch, Fetch (of the metadata log),
+FetchSnapshot, DescribeQuorum, AddRaftVoter, RemoveRaftVoter, UpdateRaftVoter.
 
 Raft builds every response itself, even when this node is not the leader. Counterpart: ControllerApis.handleRaftRequest.
 """

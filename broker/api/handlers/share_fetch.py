@@ -1,8 +1,8 @@
 """ShareFetch (API key 78), versions 1-2: a member of a share group acknowledges records, and acquires the next ones.
 
-The acknowledgements and the fetch run concurrently, and the response waits for both. A request that renews locks or
-closes its session fetches nothing. A member that is over its quota still gets its records, which are already locked for
-it, and is throttled afterwards. Counterpart: KafkaApis.handleShareFetchRequest; KIP-932, KIP-1206, KIP-1222.
+The acknowledgements and the fetch run concurrently, and the response waits for both. A request that renews record locks
+or closes its session fetches nothing. A member that is over its quota still gets its records, which are already locked
+for it, and is throttled afterwards. Counterpart: KafkaApis.handleShareFetchRequest; KIP-932, KIP-1206, KIP-1222.
 """
 
 from __future__ import annotations

@@ -17,7 +17,7 @@ from protocol.messages.streams_group_describe import StreamsGroupDescribeRequest
 
 DESCRIPTION_NOT_STORED: Final = 1
 """The status code in a StreamsGroupDescribe response for a group that has no stored topology description. Kafka stores
-descriptions only with a plug-in.
+descriptions only if a plug-in is configured.
 """
 
 

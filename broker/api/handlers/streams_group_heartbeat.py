@@ -1,8 +1,8 @@
 """StreamsGroupHeartbeat (API key 88), versions 0-1: members of streams groups join, stay and leave (KIP-1071).
 
-The broker creates the missing internal topics of a topology, with the member's principal and ACLs. The response does
-not wait for the creation. Its status lists the missing topics, and gives the reason if they cannot be created.
-Counterpart: KafkaApis.handleStreamsGroupHeartbeat.
+The broker creates the missing internal topics of a topology, on behalf of the member, so the member's ACLs apply. The
+response does not wait for the creation. The response's status lists the missing topics, and gives the reason if they
+cannot be created. Counterpart: KafkaApis.handleStreamsGroupHeartbeat.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""StreamsGroupTopologyDescriptionUpdate (API key 93), version 0: a member sends the processors of its topology.
+"""StreamsGroupTopologyDescriptionUpdate (API key 93), version 0: a member sends a description of its Streams topology.
 
 Kafka passes this description to a plug-in, if one is configured. This broker loads no Java plug-ins, so it never asks a
 member for a description, and responds as Kafka does without a plug-in.

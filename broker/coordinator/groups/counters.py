@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 @dataclass(slots=True, eq=False, repr=False)
 class GroupCounters:
-    """The group coordinator's counters, summed over all shards that this node has ever led."""
+    """The group coordinator's counters, summed over all `__consumer_offsets` partitions that this node has ever led."""
 
     completed_rebalances: int = 0
     """The number of completed rebalances of classic groups."""

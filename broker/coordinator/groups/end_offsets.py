@@ -1,4 +1,4 @@
-"""Looks up the start and end offsets of partitions at their leaders, for example to compute a share group's lag.
+"""Asks the leaders for the start and end offsets of partitions, for example to compute a share group's lag.
 
 Counterpart: NetworkPartitionMetadataClient.
 """
@@ -49,7 +49,9 @@ class EndOffsets:
     async def of(
         self, partitions: Iterable[TopicPartition], timestamp: int = LATEST, *, is_read_committed: bool = False
     ) -> dict[TopicPartition, int]:
-        """Returns the end or start offset of each partition. Partitions whose leader does not respond are left out."""
+        """Returns each partition's end offset, or its start offset if `timestamp` is EARLIEST.
+        Partitions whose leader does not respond are left out.
+        """
         by_leader = group_by(partitions, self._leader_of)
         found = self._here(by_leader.pop(self._node_id, ()), timestamp, is_read_committed)
         requests = (self._ask(leader, each, timestamp, is_read_committed) for leader, each in by_leader.items())
@@ -60,7 +62,7 @@ class EndOffsets:
     def find_local_logs(self, name: str, numbers: Iterable[int]) -> dict[int, Log]:
         """Returns the logs of a topic's partitions, by partition number.
 
-        Only the partitions in `numbers` that this broker leads are included.
+        A partition is included only if it is in `numbers` and this broker leads it.
         """
         topic, replicas = self._image().topics.by_name.get(name), self._replicas.by_name
         partitions = {} if topic is None else topic.partitions

@@ -1,4 +1,4 @@
-"""Maps failures of the group coordinator's log to the error codes that clients expect.
+"""Translates errors from the group coordinator's log into the error codes that clients expect.
 
 If a whole request, such as an OffsetCommit, fails, then its response has the same error for every partition.
 Counterpart: handleOffsetFetchException of GroupCoordinatorService.

@@ -216,7 +216,8 @@ class _Removal:
         self._timers.schedule(self._key, delay_ms, sweep.run_slice)
 
     def _offsets_to_remove(self, found: list[str]) -> Iterator[OffsetKey | None]:
-        """Yields the key of each offset that belongs to a deleted topic, and appends its group id to `found`.
+        """Yields the key of each offset that belongs to a deleted topic, and appends the id of the offset's group to
+        `found`.
 
         Between the keys, this generator yields None, which gives the caller a chance to pause the scan.
         """

@@ -1,4 +1,4 @@
-"""The interface common to all group types, and the collection of a shard's groups.
+"""The interface common to all group types, and the container that holds a shard's groups.
 
 Each group type has its own folder beside this file. A type's `GroupManager` keeps the groups of that type and replays
 their records. `GroupShard` lists the types. Type-independent code (offsets, listing, expiry) uses only `Group`.
@@ -89,20 +89,22 @@ class Group(Protocol):
         ...
 
     def retained_since_ms(self, commit_timestamp_ms: int) -> int:
-        """Returns when the retention period begins for an offset that was committed at `commit_timestamp_ms`."""
+        """Returns the start time of a committed offset's retention period. `commit_timestamp_ms` is the time of the
+        commit.
+        """
         ...
 
     def is_subscribed_to(self, topic: str) -> bool:
-        """Whether members may be reading the topic, in which case the group's offsets in that topic must be kept.
+        """Whether members may be reading the topic. If so, the group's committed offsets for the topic must be kept.
 
-        Those offsets can neither expire nor be deleted.
+        Such offsets do not expire, and clients cannot delete them.
         """
         ...
 
     def check_classic_join(self) -> None:
         """Raises ApiError if a classic member may not join this group.
 
-        Joining an empty group of another type turns it into a classic group.
+        If a classic member joins an empty group of another type, the group becomes a classic group.
         """
         ...
 
@@ -115,7 +117,7 @@ class Group(Protocol):
     def check_fetch(self, member_id: str | None, epoch: int) -> None: ...
 
     def check_delete_offsets(self) -> None:
-        """Raises ApiError if the group's state forbids OffsetDelete for all topics."""
+        """Raises ApiError if the group's state forbids OffsetDelete regardless of the topic."""
         ...
 
     def described(self) -> DescribeGroupsResponse.DescribedGroup | None:
@@ -126,7 +128,7 @@ class Group(Protocol):
         ...
 
     def deletion(self) -> list[CoordinatorRecord]:
-        """Returns tombstones for all of the group's records except its offsets.
+        """Returns tombstones for all of the group's records, except the records of committed offsets.
 
         Raises ApiError if the group cannot be deleted.
         """
@@ -148,15 +150,15 @@ class GroupManager(Protocol):
     def decoded_record_types(self) -> frozenset[int]:
         """The record types whose values `replay` needs.
 
-        For all other record types, the value is not decoded. `replay` then gets a placeholder as its `value` argument:
-        the record's key. As usual, `value=None` means that the record is a tombstone.
+        For all other record types, the value is not decoded. `replay` then gets the record's key as a placeholder for
+        `value`. As usual, `value=None` means that the record is a tombstone.
         """
         ...
 
     def replay(self, key: Any, value: Message | None, timestamp_ms: int) -> None: ...
 
     def forget(self, group_id: str) -> None:
-        """Drops a group, because the log shows that a group of another type now has its id."""
+        """Drops a group, because a replayed record shows that the group's id now belongs to a group of another type."""
         ...
 
     def finish_loading(self, now_ms: int) -> Iterator[None]:

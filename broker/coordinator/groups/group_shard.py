@@ -1,4 +1,5 @@
-"""One partition of `__consumer_offsets` as a state machine: the groups whose ids hash to it, and their offsets.
+"""One partition of `__consumer_offsets` as a state machine: its groups, and their offsets. A group belongs to the
+partition to which its id hashes.
 
 Hard state is the state that is rebuilt from the log alone: the committed and pending offsets, and the records of each
 group. The method `hard_state` returns all of it. All other state is soft: it exists only in memory, and
@@ -149,9 +150,9 @@ class GroupShard:
     def decode(self, key: Buffer, value: Buffer | None) -> CoordinatorRecord:
         """Decodes a record of the log.
 
-        For some record types, replay needs only the key, and whether the record is a tombstone. The value of such a
-        record is not decoded. The result's `value` is then None for a tombstone, and otherwise a placeholder (the
-        decoded key).
+        For some record types, replay needs to know only the key and whether the record is a tombstone. The value of
+        such a record is not decoded. The result's `value` is then None for a tombstone, and otherwise a placeholder
+        (the decoded key).
         """
         if len(key) < _INT16.size:
             raise DecodeError(f"{self.topic_partition} holds a record with a key of {len(key)} bytes")
@@ -197,7 +198,8 @@ class GroupShard:
             self.store.replay_pending(producer_id, group_id, key.topic, key.partition, committed)
 
     def _on_offsets_stored(self, group_id: str, end_offset: int) -> None:
-        """Does the rest of `replay` for a commit whose offsets are stored directly from the request."""
+        """Completes a commit whose offsets were stored directly from the request, bypassing `replay`. Like `replay`, it
+        creates a missing group and advances the shard's end offset."""
         self._ensure_group(group_id)
         self._end_offset = end_offset
 
@@ -239,7 +241,7 @@ class GroupShard:
         self._lost_offsets.on_losses(partitions, self._end_offset)
 
     def _remove_orphans(self) -> Iterator[None]:
-        """Removes the offsets of deleted topics after the shard is loaded, in case an earlier coordinator missed them.
+        """Removes any offsets of deleted topics that an earlier coordinator has left. Runs after the shard is loaded.
 
         A topic counts as deleted if it is missing from this node's metadata. A topic cannot be missing merely because
         the metadata is behind, since these events happened in this order:
@@ -273,7 +275,7 @@ class GroupShard:
         self.classic.growth.on_topics_changed()
 
     def on_topics_deleted(self, topics: Mapping[str, Sequence[Uuid]]) -> None:
-        """Removes the offsets of deleted topics. `topics` maps each name to the ids that it had."""
+        """Removes the offsets of deleted topics. `topics` maps the name of each deleted topic to its topic ids."""
         self._stale_commits.on_topics_deleted(topics)
         self._deleted_topics.remove({name: {*ids, ZERO_UUID} for name, ids in topics.items()}, self._end_offset)
         self.share.drop_deleted_topics()
@@ -291,8 +293,8 @@ class GroupShard:
     # ---- groups
 
     def classic_requests(self, group_id: str) -> Membership | ClassicMembers:
-        """Returns the handler of classic protocol requests for a group. A consumer group may have classic members
-        too."""
+        """Returns the object that handles a group's classic protocol requests. Even a group that uses the consumer
+        protocol may have classic members."""
         group = self.consumer.groups.get(group_id)
         return self.classic.membership if group is None or group.is_empty else self.consumer.classic_members
 
@@ -311,7 +313,8 @@ class GroupShard:
     def list_groups(
         self, ids: Iterable[str], states: Sequence[str], types: Sequence[str]
     ) -> CoordinatorResult[list[ListGroupsResponse.ListedGroup]]:
-        """Lists the given groups that match both filters. Filters ignore case, and an empty filter matches all."""
+        """Lists the given groups that match both filters. Filters ignore case, and an empty filter matches every
+        group."""
         wanted_states = {state.lower().strip().replace("not_ready", "notready") for state in states}
         wanted_types = {each.lower() for each in types}
 

@@ -15,8 +15,8 @@ committed offset, which can skip records. So not every group rebalances. The fir
    to commit in the other partitions (uncommitted_partitions.py).
 
 Rule 3 has an exception. Some applications commit offsets without leader epochs. The coordinator then needs a new
-generation to tell commits of old positions from commits of corrected positions. So a group under rule 3 does rebalance
-if it has committed in every partition, and none of its committed offsets has a leader epoch.
+generation to tell whether a member is committing its old position or a corrected one. So a group under rule 3 does
+rebalance if it has committed in every partition, and none of its committed offsets has a leader epoch.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ CHECK_INTERVAL_MS: Final = 1000
 
 @dataclass(slots=True)
 class _OldGeneration:
-    """A group generation that must be ended by a rebalance, because the group's topics have lost records.
+    """A generation in which a group's topics have lost records. A rebalance must end this generation.
 
     `since_ms` is the time of the earliest loss.
     """
@@ -87,7 +87,7 @@ class LossRebalances:
         return old if old is not None and old.group is self._classic.groups.get(group_id) else None
 
     def is_ending(self, group_id: str, generation: int | None, loss: Loss) -> bool:
-        """Whether `generation` precedes a rebalance that the group needs because of `loss`.
+        """Whether `loss` caused a rebalance to be scheduled while the group was in `generation` or a later one.
 
         `loss` is an event in which a partition's log lost its last records. Suppose that the coordinator schedules the
         rebalance while the group is in generation 5. The result is then True for generations 0 to 5. It does not matter
@@ -101,8 +101,8 @@ class LossRebalances:
         return 0 <= (old.group.generation_id if generation is None else generation) <= old.id
 
     def end_generation(self, group: ClassicGroup, since_ms: int, has_read_lost_records: Callable[[], bool]) -> None:
-        """Schedules a rebalance of a group whose topics have lost records, so that the members read their committed
-        offsets again.
+        """Schedules a rebalance after a group's topics have lost records. The rebalance makes the members read their
+        committed offsets again.
 
         Does nothing if a rebalance would not help. `since_ms` is the time of the earliest loss.
         """
@@ -117,8 +117,8 @@ class LossRebalances:
     def stop_waiting(self, group_id: str) -> None:
         """Lets a group's pending rebalance start at the next periodic check.
 
-        The rebalance was scheduled because a log has lost records. Without this call, it would first wait for the group
-        to commit an offset in every partition.
+        The rebalance was scheduled because a log has lost records. Without this call, the coordinator would first wait
+        for the group to commit an offset in every partition.
         """
         self.by_group[group_id].wait_ms = 0
 
@@ -156,10 +156,11 @@ class LossRebalances:
     def _check(self, group_id: str, now_ms: int) -> CoordinatorResult[None]:
         """Takes the next step towards a group's pending rebalance.
 
-        A rebalance can make the group skip records in partitions that have no committed offset. So the steps are:
+        A rebalance can make the group skip records in partitions that have no committed offset. So the first two steps
+        handle those partitions:
 
-        1. If such a partition is empty, commit its log start offset for the group.
-        2. If such a partition has records, wait a limited time for the group to commit an offset there.
+        1. If the partition is empty, commit its log start offset for the group.
+        2. If the partition has records, wait a limited time for the group to commit an offset there.
         3. Start the rebalance.
         """
         old = self._find(group_id)

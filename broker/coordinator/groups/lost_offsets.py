@@ -1,7 +1,8 @@
 """Moves a group's committed offsets back after a log has lost its last records, so that the group skips no new records.
 
-For example, a group has committed offset 100, and a power failure shortens the log to 90. New records get the offsets
-from 90 on, so the group has to continue at 90. `broker/metadata/losses.py` announces such losses.
+For example, a group has committed offset 100, and a power failure moves the log end offset back to 90. New records get
+the offsets from 90 on, so the group has to continue at 90. `broker/metadata/losses.py` tells the coordinator about such
+losses.
 
 Stored offsets: an offset that was committed before the loss may have to be moved back. The coordinator recognizes such
 an offset by its commit time. If the coordinator's clock is behind, a new commit could look older than the loss. So a
@@ -47,23 +48,26 @@ RETRY_MS: Final = 1000
 OLD_POSITIONS_MAX: Final = 10_000
 """The maximum number of entries in `LostOffsets._old_positions`.
 
-After a partition has lost records, a group's first commit there may be an outdated position. An entry remembers that
-first commit. At the limit, the oldest entry is dropped. The group's next commit then looks like a first commit again,
-and may be moved back by mistake. The group may read some records twice, but never skips any.
+After a partition has lost records, a group's first commit in that partition may contain an outdated position. An entry
+remembers that first commit. At the limit, the oldest entry is dropped. The group's next commit then looks like a first
+commit again, and may be moved back by mistake. The group may read some records twice, but never skips any.
 """
 POLL_INTERVAL_MS: Final = 300_000
-"""How long the coordinator expects outdated positions from consumers that use `assign()`, after a loss of records.
+"""For this long after a log has lost records, the coordinator expects outdated positions from consumers that use
+`assign()`.
 
 Such a consumer commits without a generation, and so does an admin tool. The coordinator cannot tell these commits
-apart. During this time it assumes a consumer, and may move the committed offset back. Afterwards it assumes an admin
-tool.
+apart. During this time, it treats such a commit as a consumer's, and may move the offset back. Afterwards, it treats
+the commit as an admin tool's.
 """
 NO_EPOCH: Final = -1
 LATEST: Final = -1
 
 
 class LostOffsets:
-    """Moves one shard's stored offsets and incoming commits back after a log has lost records."""
+    """Lowers one shard's committed offsets after a log has lost records. This covers stored offsets and incoming
+    commits.
+    """
 
     def __init__(
         self,
@@ -75,7 +79,8 @@ class LostOffsets:
     ) -> None:
         self.losses = losses
         self.corrects_reads = False
-        """Whether OffsetFetch must check its results for offsets that point to lost records, and move them back.
+        """Whether OffsetFetch must check its results for offsets that point to lost records, and move such offsets
+        back.
 
         This becomes True when a log loses records. It becomes False again once a day has passed and all corrected
         offsets are stored.
@@ -87,8 +92,8 @@ class LostOffsets:
         self._known_from: dict[TopicPartition, tuple[int, int]] = {}
         """Maps each partition that has lost records to (time of the loss, offset).
 
-        The offset is where this shard's `__consumer_offsets` log ended when the shard learned of the loss. Offset
-        commits that are stored below that offset were accepted before the shard knew of the loss.
+        The offset is where this shard's `__consumer_offsets` log ended when the shard learned of the loss. The commit
+        records before that point in the log were accepted before the shard knew of the loss.
         """
         self._old_positions: OrderedDict[OffsetKey, int] = OrderedDict()
         """For each group and partition, an offset that is assumed to be the consumer's position from before a loss of
@@ -159,7 +164,7 @@ class LostOffsets:
         """Returns a stored offset as clients should see it.
 
         If the log has lost records since the commit, the offset is moved back. For example, offset 100 becomes 90 if a
-        power failure has shortened the log to 90.
+        power failure has moved the log end offset back to 90.
         """
         losses = self.losses.of(topic, partition)
         if not losses:
@@ -290,9 +295,9 @@ class LostOffsets:
     ) -> bool:
         """Whether the offset in a commit is a position from before the log lost records.
 
-        New records reuse the lost offsets, so the offset alone does not answer this. For a commit in a transaction, a
-        wrong guess would break exactly-once processing. So if the answer is unclear for such a commit, this method
-        raises ILLEGAL_GENERATION.
+        New records reuse the lost offsets, so an old and a new position can have the same offset. For a commit in a
+        transaction, a wrong guess would break exactly-once processing. So if the answer is unclear for such a commit,
+        this method raises ILLEGAL_GENERATION.
         """
         if loss.end_offset < 0 or (offset <= loss.end_offset and offset != LATEST):
             return False

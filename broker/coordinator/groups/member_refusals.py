@@ -49,8 +49,8 @@ _CONFLICTS: Final = frozenset(
         MemberCause.GROUP_FULL,
     }
 )
-"""The causes of a rejected join that are conflicts with the group's current members. Such a conflict can end by itself
-when those members time out.
+"""The rejection causes in which a joining client conflicts with the group's current members. Such a conflict can end by
+itself when those members time out.
 """
 _CAUSES_WITH_MESSAGE: Final = {
     ErrorCode.INVALID_REGULAR_EXPRESSION: MemberCause.INVALID_PATTERN,
@@ -72,7 +72,7 @@ class _MemberRequest(Protocol):
 
 
 class Applicant(msgspec.Struct, frozen=True, gc=False):
-    """A client that sends a request to a group, with the client settings that could cause a rejection."""
+    """Describes the sender of a group request, including those of its settings that could cause a rejection."""
 
     client: ClientInfo | None
     group_id: str
@@ -96,7 +96,7 @@ class MemberRefusals:
         self._throttle = LogThrottle(LOG_PERIOD_S)
 
     def on_classic_join(self, client: ClientInfo, request: JoinGroupRequest, error: int) -> None:
-        """Records the result of a JoinGroup: either a rejection, or that a new member was admitted."""
+        """Records that a JoinGroup request was rejected, or that it admitted a new member."""
         if not error and request.member_id:
             return
         applicant = Applicant(
@@ -141,7 +141,7 @@ class MemberRefusals:
                 self._table.forget(key)
 
     def on_error(self, applicant: Applicant, error: ApiError) -> None:
-        """Records and logs a group's rejection of a member, if a setting has to change to fix it."""
+        """Records and logs a group's rejection of a member, but only if the fix is to change a setting."""
         group = self._find_group(applicant.group_id)
         if (found := self._find_cause(applicant, error, group)) is None:
             return

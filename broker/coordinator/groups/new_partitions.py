@@ -1,7 +1,8 @@
 """Commits offset 0 in a topic's new partitions, on behalf of the running groups that read the topic.
 
 Consumers find a new partition up to minutes after producers do. Without a committed offset they begin at
-`auto.offset.reset`, by default the end, and skip all records until then. This happens in Apache Kafka (KAFKA-20539).
+`auto.offset.reset`, by default the log end. They then skip the records that were written before they found the
+partition. This happens in Apache Kafka (KAFKA-20539).
 
 A group gets these commits on two conditions:
 
@@ -11,11 +12,11 @@ A group gets these commits on two conditions:
 Without the second condition, a group that never commits would return to offset 0 at every restart. An offset that the
 group has committed itself is never replaced, even while it is pending in a transaction.
 
-The commits are written in the background. If an OffsetFetch arrives first, the commits for its partitions are written
-immediately, so no member finds them missing. Two cases need special handling:
+The commits are written in the background. If an OffsetFetch arrives first, the commits for the requested partitions are
+written immediately, so no member finds them missing. Two cases need special handling:
 
-- The group moves to another coordinator while partitions are being added. The new coordinator must have seen the
-  addition (topic_growth.py) in order to write the commits. It skips a group that is already assigned any of the new
+- The group moves to another coordinator while partitions are being added. The new coordinator writes the commits only
+  if it has seen the partitions being added (topic_growth.py). It skips a group that is already assigned any of the new
   partitions.
 - A member learns of a partition from another broker before the coordinator does. The member's OffsetFetch returns 0.
   The commit is written once the coordinator's metadata has the partition.
@@ -56,7 +57,7 @@ RETRY_MS: Final = 1000
 
 
 class NewPartitionCommits:
-    """Commits offset 0 in newly added partitions, for those groups of one shard that read the topic."""
+    """Commits offset 0 in a topic's newly added partitions, on behalf of one shard's groups that read the topic."""
 
     def __init__(
         self,
@@ -200,8 +201,8 @@ class NewPartitionCommits:
         return build_offset_record(key, offset, self._losses.choose_commit_time(now_ms))
 
     def _write(self, now_ms: int) -> CoordinatorResult[None]:
-        """Commits offset 0 in the next batch of newly added partitions, and forgets the groups that need no more
-        commits.
+        """Commits offset 0 in up to `OFFSETS_PER_WRITE_MAX` newly added partitions, and forgets the groups that need no
+        more commits.
         """
         records: list[CoordinatorRecord] = []
         for group_id in list(self._due):

@@ -1,4 +1,4 @@
-"""The records of offsets in `__consumer_offsets`, as this coordinator writes them.
+"""Builds the records that store committed offsets in `__consumer_offsets`.
 
 Unlike Kafka 4.3.1, this coordinator writes OffsetCommitValue version 3 instead of 4. Tools that read this topic
 directly (CMAK, Burrow, kminion) support at most version 3, and Kafka reads both. Version 4 only adds the topic id, as a

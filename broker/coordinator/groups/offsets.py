@@ -1,11 +1,12 @@
 """The offsets of all groups of a shard: committed ones, and those that wait for the end of their transaction.
 
 All of this state is rebuilt from the log. An offset that is committed in a transaction is pending until the
-transaction's marker comes. A tombstone removes both committed and pending offsets.
+transaction's marker is written. A tombstone removes both committed and pending offsets.
 
-If a partition has several offsets, the one whose record is last in the log wins. The position of the marker does not
-count. For example, a transaction writes offset 10, an ordinary commit writes offset 20, and then the transaction
-commits. The group's offset is 20. Compaction also keeps the last record of a key, so it cannot change the outcome.
+If a partition has several offsets, the one whose record is last in the log wins. It does not matter where a
+transaction's marker is. For example, a transaction writes offset 10, an ordinary commit writes offset 20, and then the
+transaction commits. The group's offset is 20. Compaction also keeps the last record of a key, so it cannot change the
+outcome.
 
 Counterparts: OffsetMetadataManager, OffsetAndMetadata; KIP-98, KIP-447.
 """
@@ -25,7 +26,8 @@ NO_EXPIRY = -1
 class OffsetAndMetadata(msgspec.Struct, frozen=True, gc=False):
     """A committed offset of a group.
 
-    `record_offset` is the position of its record in the log. The leader epoch and the expiry time are -1 if absent.
+    `record_offset` says where the commit's record is in `__consumer_offsets`. The leader epoch and the expiry time are
+    -1 if absent.
     """
 
     committed_offset: int
@@ -179,6 +181,6 @@ def is_valid_for(stored: Uuid, topic_id: Uuid | None) -> bool:
     """Whether a committed offset belongs to the current topic rather than a deleted topic with the same name.
 
     `stored` is the topic id that was stored with the offset. `topic_id` is the current topic's id, or None if the topic
-    does not exist. Older releases stored no id, and their offsets always match.
+    does not exist. An offset from an older release has no stored id, and always counts as valid.
     """
     return stored in (topic_id, ZERO_UUID)

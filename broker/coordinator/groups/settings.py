@@ -13,7 +13,7 @@ from config.node_config import NodeConfig
 _MS_PER_MINUTE: Final = 60 * 1000
 _NEWEST_GROUP_VALUE: Final = 3
 _OLD_GROUP_VALUES: Final = {"2.1": 2, "2.2": 2}
-"""The version of GroupMetadataValue to write if an old Apache Kafka release must be able to read it, by release.
+"""Maps an old Apache Kafka release to the version of GroupMetadataValue to write so that this release can read it.
 
 Releases before 2.3 need an older version, because they do not know group.instance.id.
 """
@@ -46,8 +46,8 @@ def default_timings(group_id: str) -> Timings:
 
 
 def _none() -> None:
-    """The default for `GroupSettings.compatible_release`. Returns None: no older Kafka release has to read the
-    records.
+    """The default for `GroupSettings.compatible_release`. Returns None: no older Kafka release has to read
+    `__consumer_offsets`.
     """
 
 
@@ -66,8 +66,8 @@ class GroupSettings(msgspec.Struct, frozen=True, kw_only=True):
     may_downgrade: bool = True
     """Whether consumer groups become classic ones when the last member of the new protocol has left."""
     pattern_refresh_interval_ms: int = 10 * _MS_PER_MINUTE
-    """How often the regular expressions of subscriptions are matched against the topics again. They are also matched
-    after a topic is created.
+    """The interval at which subscription patterns are matched against the topic names again. The patterns are also
+    matched after a topic is created.
     """
     timings: Callable[[str], Timings] = default_timings
     """A function that returns a consumer group's timeouts and intervals, given the group id."""

@@ -61,8 +61,8 @@ TOPICS_PER_GROUP_MAX: Final = 1000
 DEFAULT_START_MS: Final = 60_000
 """How long OffsetFetch returns 0 instead of "no offset" for the partitions of a recreated topic.
 
-The time starts when the old topic is deleted, and starts again if another of the group's topics is deleted. The time is
-limited, because monitoring tools mistake the 0 for a real commit.
+This period starts when the old topic is deleted, and starts again if another of the group's topics is deleted. The
+period is limited, because monitoring tools mistake the 0 for a real commit.
 """
 
 FetchedTopic = OffsetFetchResponse.OffsetFetchResponseTopics
@@ -81,7 +81,7 @@ class _Deletions:
     last_epochs: dict[str, int] = field(default_factory=dict)
     """For each deleted topic, the last generation or group epoch in which members may have read it."""
     recent: dict[str, int | None] = field(default_factory=dict)
-    """The topics that were deleted within the last DEFAULT_START_MS, by name.
+    """Has an entry for each topic that was deleted within the last DEFAULT_START_MS, keyed by topic name.
 
     Each value is the group epoch in which a member first fetched the offsets of the recreated topic. It is None until
     then.
@@ -91,7 +91,7 @@ class _Deletions:
 
     This is set to True in two cases:
 
-    - The group has any committed offset when the topic is deleted.
+    - The group has any committed offset when one of its topics is deleted.
     - A member sends a stale commit after the deletion. This case does not apply while the group is skipping its
       rebalance (`_keeps_positions`).
     """
@@ -130,8 +130,8 @@ class StaleCommits:
             yield
 
     def on_topics_deleted(self, names: Collection[str]) -> None:
-        """Notes which groups were reading the deleted topics. Call this before the offsets in those topics are
-        removed.
+        """Notes which groups were reading the deleted topics. Call this before the groups' committed offsets for those
+        topics are removed.
         """
         for classic in self._classic.groups.values():
             self._note(classic, classic.generation_id, classic.subscribed_topics or (), names)
@@ -207,8 +207,8 @@ class StaleCommits:
         The rebalance is skipped if all of these are true:
 
         - The members find the start of the recreated topics (`stale`) by themselves.
-        - The group also reads other topics, and has no committed offsets. A rebalance would reset its positions in
-          those topics to `auto.offset.reset`.
+        - The group also reads other topics, and has no committed offsets. A rebalance would reset its positions in the
+          other topics to `auto.offset.reset`.
         - The group's current assignment includes every partition of the recreated topics.
         """
         if not stale or not isinstance(group, ClassicGroup):
@@ -255,7 +255,7 @@ class StaleCommits:
     # ---- offsets
 
     def fill_missing_offsets(self, group_id: str, topics: Iterable[FetchedTopic]) -> None:
-        """Changes an OffsetFetch response so that the group starts reading a recently recreated topic at offset 0."""
+        """Replaces "no offset" with 0 in an OffsetFetch response, for the partitions of recently recreated topics."""
         known = self._find_deletions(self._classic.groups.get(group_id) or self._consumer.groups.get(group_id))
         if known is None or known.group.is_empty or not known.recent:
             return
@@ -298,8 +298,8 @@ class StaleCommits:
         """Replaces leader epoch 0 with "no epoch" in commits for a recreated topic.
 
         Sarama and kafka-go send 0 when they do not know the epoch. A recreated topic starts at a higher epoch, so it
-        has no records from epoch 0. If a Java consumer later fetched such a commit, it would conclude that the log was
-        truncated, and rewind to offset 0.
+        has no records from epoch 0. If a Java consumer later got an offset with epoch 0 from OffsetFetch, it would
+        conclude that the log was truncated, and rewind to offset 0.
         """
         deleted = self._topics.image.deleted_epochs
         if not deleted:

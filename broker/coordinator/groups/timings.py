@@ -19,8 +19,8 @@ class GroupTimings:
         self._layers = layers
         self._image = image
         self._defaults: dict[object, tuple[ConfigLayers, Any]] = {}
-        """The default settings for each group type. They are cached, because most groups have no configuration of their
-        own.
+        """The default settings for each group type. The defaults are cached, because most groups have no configuration
+        of their own.
         """
 
     def of_consumer_group(self, group_id: str) -> Timings:

@@ -18,7 +18,8 @@ from protocol.ids import Uuid
 RECENT_S: Final = 900.0
 """How long this broker remembers that partitions were added to a topic.
 
-The broker may later become the coordinator of a group that reads the topic. It must then know which partitions are new.
+The broker may later become the coordinator of a group that reads the topic. As coordinator, the broker must know which
+partitions are new.
 """
 RECENT_MAX: Final = 10_000
 
@@ -42,7 +43,7 @@ class TopicGrowth:
         self._recent: deque[tuple[float, AddedPartitions]] = deque(maxlen=RECENT_MAX)
 
     def refresh(self) -> None:
-        """Finds the partitions that were added to topics since the previous call, and reports them.
+        """Finds the partitions that were added to topics since the previous call, and passes them to `on_added`.
 
         The coordinator calls this when it is notified of new metadata. A request can see that metadata before the
         notification, so request handling calls this too.

@@ -1,7 +1,7 @@
 """Keeps a group from skipping records when the coordinator itself starts a rebalance.
 
-After a rebalance, a partition without a committed offset is read from `auto.offset.reset`, which can skip records. So
-the coordinator first tries to get an offset committed in each such partition:
+After a rebalance, a consumer applies `auto.offset.reset` to each partition without a committed offset. That can skip
+records. So the coordinator first tries to get an offset committed in each such partition:
 
 - If the partition is empty, the coordinator commits its start offset.
 - If the partition has records, the coordinator gives the group time to commit.
@@ -25,19 +25,17 @@ from protocol.ids import TopicPartition, Uuid
 COMMIT_WAIT_MAX_MS: Final = 30_000
 """The maximum time for which the coordinator delays a rebalance so that the members can commit offsets.
 
-Members may need a whole session timeout to reconnect. So the delay can last as long as the longest session timeout in
-the group. The delay is limited because the members keep consuming during it, and will read the same records again after
-the rebalance.
+Members may need a whole session timeout to reconnect. So the delay is the longest session timeout in the group, up to
+this maximum. The maximum is needed because the members keep consuming during the delay, and will read the same records
+again after the rebalance.
 """
 OFFSETS_PER_CHECK_MAX: Final = 1000
-"""The maximum number of empty partitions whose start offsets are committed at once. The commits are written as a single
-batch.
-"""
+"""The maximum number of empty partitions whose start offsets are committed together, in a single batch."""
 COOPERATIVE_ASSIGNOR: Final = "cooperative-sticky"
-"""The name of the assignor whose members keep their positions through a rebalance."""
+"""The name of the cooperative assignor. With this assignor, consumers keep their positions through a rebalance."""
 
 FindEmpty: TypeAlias = Callable[[Iterable[TopicPartition]], asyncio.Future[dict[TopicPartition, int]]]
-"""A function that returns a future with the start offset of each given partition that is empty."""
+"""A function that finds the empty partitions among the given ones. It returns a future with their start offsets."""
 
 
 class EmptyLookup(NamedTuple):
@@ -86,8 +84,8 @@ class UncommittedPartitions:
         `missing` has the group's partitions without a committed offset, and only these are considered. `lookup` is a
         finished query that says which partitions are empty.
 
-        An empty partition has only one possible position, so this commit is right for any `auto.offset.reset`. In a
-        partition with records, the coordinator cannot know the member's position.
+        In an empty partition, a consumer can only be at the start offset. So this commit is right for any
+        `auto.offset.reset`. In a partition with records, the coordinator cannot know the member's position.
         """
         topic_ids, found = lookup
         starts = {} if found.cancelled() else found.result()

@@ -58,7 +58,9 @@ def build_batches(
     size_max: int | None,
     transaction: TransactionContext | None,
 ) -> Iterator[Batch]:
-    """Encodes coordinator records into batches in Python, when the fast path of `batches_of` does not apply."""
+    """Encodes coordinator records into batches. This pure Python version is used when the fast path of `batches_of`
+    does not apply.
+    """
 
     def new_builder() -> RecordsBuilder:
         return RecordsBuilder(

@@ -32,7 +32,8 @@ class _DeferredReply:
 
 
 class DeferredReplyQueue:
-    """Replies that wait for the high watermark to pass their offset, and complete in offset order.
+    """A queue of replies. Each reply waits for the high watermark to pass its offset, so replies complete in offset
+    order.
 
     A reply that is still waiting fails at its deadline, or when this node stops leading the shard. All replies have the
     same timeout, so deadlines are in arrival order. Kafka's counterpart: DeferredEventQueue.
@@ -114,7 +115,7 @@ class CommitTracker:
         """Returns the log offset that the high watermark must pass before a reply is sent, or -1 if the reply need not
         wait.
 
-        `saw` names the groups or transactional ids whose state is in the reply. None means all of them.
+        `saw` has the group ids or transactional ids whose state the reply reveals. None means every id in the shard.
         """
         if saw is None:
             return self.next_offset - 1

@@ -45,8 +45,8 @@ class CoordinatorRuntime(Generic[S]):
 
     One runtime serves any kind of shard: groups on `__consumer_offsets`, transactions on `__transaction_state`, and so
     on. It passes each operation to the shard of the right partition. It loads a shard when this node becomes the
-    partition's leader, and unloads the shard when the node loses leadership. The life of one shard is in
-    shard_context.py. Everything runs on the event loop, and nothing blocks. Kafka's counterpart: CoordinatorRuntime.
+    partition's leader, and unloads the shard when the node loses leadership. shard_context.py manages the lifecycle of
+    each shard. Everything runs on the event loop, and nothing blocks. Kafka's counterpart: CoordinatorRuntime.
     """
 
     def __init__(

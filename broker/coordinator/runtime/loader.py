@@ -2,8 +2,8 @@
 
 In a compacted log, records are skipped if a later record with the same key is found (`LatestRecords`). Records of a
 type that this node does not know are skipped too. They stay in the partition, and the node logs one line about them.
-Anything else that cannot be decoded makes the load fail, because a coordinator with part of its state would be worse
-than none. Kafka's counterpart: CoordinatorLoaderImpl.
+Anything else that cannot be decoded makes the load fail, because a coordinator with incomplete state would be worse
+than no coordinator. Kafka's counterpart: CoordinatorLoaderImpl.
 """
 
 from __future__ import annotations
@@ -33,14 +33,14 @@ logger = logging.getLogger(__name__)
 
 RECORDS_BETWEEN_CLOCK_READS: Final = 32
 WINDOW_BYTES: Final = 128 * 1024
-"""How many bytes of the log are scanned at a time for the latest record of each key."""
+"""How many bytes of the log the loader scans in one step, while it looks for each key's latest record."""
 KEYS_MAX: Final = 50_000
 """The maximum number of keys whose latest records the loader collects before it replays them. That many keys take about
 20 MB.
 """
 
 LatestRecord: TypeAlias = tuple[int, int, bytes | None, bytes | None]
-"""A key's latest record: its offset, timestamp, value, and the topic id in its header."""
+"""A key's latest record, as (offset, timestamp, value, topic id from the record's header)."""
 
 IS_COMPILED: Final = hasattr(_native, "latest_records")
 OFFSET_MAX: Final = 2**63 - 1
@@ -67,9 +67,9 @@ class LatestRecords:
     """Finds the last record of each key while a coordinator's log is loaded.
 
     Coordinator logs are compacted, so the last record of each key is all that a shard needs. But compaction lags, and
-    never touches the active segment. That segment may hold a million commits of a thousand groups. Decoding and
-    replaying them all takes ten seconds or more. Scanning them for the last commit of each key takes only a microsecond
-    per record.
+    never touches the active segment. That segment may hold a million offset commits from a thousand groups. Decoding
+    and replaying them all takes ten seconds or more. Scanning them for the last commit of each key takes only a
+    microsecond per record.
 
     The scan is told the outcome of each transaction in advance, so it ignores the markers:
 
@@ -85,7 +85,9 @@ class LatestRecords:
         self.committed: dict[bytes, LatestRecord] = {}
         """The latest committed record of each key, in log order."""
         self._pending: dict[bytes, dict[int, LatestRecord]] = {}
-        """The latest records of open transactions, by key and producer id."""
+        """The latest record that each open transaction has written for each key. Indexed by key, and then by producer
+        id.
+        """
         self._undecided = _Transactions((producer_id, first, OFFSET_MAX) for producer_id, first in undecided.items())
         self._aborted = _Transactions(())
 
@@ -151,7 +153,7 @@ class LatestRecords:
 class ShardLoader:
     """Loads one shard by replaying its log.
 
-    If this node is elected again during the load, the caller updates `leader_epoch`.
+    If this node is re-elected as the partition's leader during the load, the caller updates `leader_epoch`.
     """
 
     def __init__(
@@ -180,7 +182,7 @@ class ShardLoader:
         self._unknown_types: dict[int, int] = {}
 
     async def run(self) -> None:
-        """Loads the shard. Raises the log's errors, and DecodeError for an invalid record."""
+        """Loads the shard. Errors from reading the log are passed on. Raises DecodeError for an invalid record."""
         self.next_offset, _ = self._writer.log_range(self._topic_partition, self.leader_epoch)
         self._latest = LatestRecords(self._writer.undecided(self._topic_partition, self.leader_epoch))
         while self.next_offset < (end := self._writer.log_range(self._topic_partition, self.leader_epoch)[1]):

@@ -1,4 +1,5 @@
-"""The coordinators' interface to their log, which is a partition of an internal topic that this node leads.
+"""The coordinators' interface to their log. The log is a partition of an internal topic, and this node is the
+partition's leader.
 
 Methods that read or change the log take the leader epoch that the caller expects. They fail with NOT_LEADER_OR_FOLLOWER
 once the partition has a different epoch.
@@ -58,8 +59,8 @@ class PartitionWriter(Protocol):
     ) -> bool:
         """Deletes the records below `offset`, provided that all records below `synced_offset` are on disk.
 
-        The records between `offset` and `synced_offset` supersede the deleted ones, so they must be durable first. If
-        they are not on disk yet, this method deletes nothing, starts a sync and returns False.
+        The records between `offset` and `synced_offset` supersede the deleted ones, so these newer records must be on
+        disk first. If they are not, this method starts a sync and returns False without deleting anything.
         """
         ...
 
@@ -74,7 +75,7 @@ class PartitionWriter(Protocol):
         ...
 
     def is_certainly_leader(self, topic_partition: TopicPartition) -> bool:
-        """Whether this broker can be sure that it still leads the partition, without asking the controller.
+        """Whether this broker can be sure, without asking the controller, that it still leads the partition.
 
         The broker's metadata is not enough to be sure: a leader that is cut off from the network does not learn that it
         was replaced.
@@ -82,8 +83,8 @@ class PartitionWriter(Protocol):
         ...
 
     def undecided(self, topic_partition: TopicPartition, leader_epoch: int) -> dict[int, int]:
-        """Returns the first offset of each transaction that has no commit or abort marker in the log yet, by producer
-        id.
+        """Finds the transactions that have no commit or abort marker in the log yet. Returns their first offsets by
+        producer id.
         """
         ...
 

@@ -1,4 +1,5 @@
-"""Metadata publishers that tell the coordinators about deleted topics and about new leaders in their internal topics.
+"""Metadata publishers that tell the coordinators when a topic is deleted, or a shard's leader changes. A shard is a
+partition of a coordinator's internal topic.
 
 The order of the publishers matters:
 
@@ -74,7 +75,8 @@ class ElectionPublisher:
 
 
 class StartupPublisher:
-    """Starts a coordinator when the first metadata image arrives, and passes the internal topic's partition count.
+    """Starts a coordinator when the first metadata image arrives. The coordinator is told how many partitions its
+    internal topic has.
 
     If the topic does not exist yet, the configured count is passed, and the real count follows when the topic is
     created. This publisher must run before `ElectionPublisher`.

@@ -2,10 +2,11 @@
 internal topic.
 
 A shard is event-sourced. An operation reads the shard's state and returns a CoordinatorResult: the records to append, a
-reply, and the reply's dependencies. The runtime appends the records and then replays them. *Hard* state changes only in
-`replay` (or its equivalent in `EncodedRecords`). So a shard that is rebuilt from the log equals the shard that wrote
-the log. If the log is compacted, the last record of each key must be enough to rebuild the shard. *Soft* state (parked
-requests, sessions, timers, a rebalance in progress) may change in operations, and is lost with leadership.
+reply, and the groups or transactional ids that the reply depends on. The runtime appends the records and then replays
+them. *Hard* state changes only in `replay` (or its equivalent in `EncodedRecords`). So a shard that is rebuilt from the
+log equals the shard that wrote the log. If the log is compacted, the last record of each key must be enough to rebuild
+the shard. *Soft* state (parked requests, sessions, timers, a rebalance in progress) may change in operations, and is
+lost when this broker stops leading the partition.
 
 Shards are pure. They get the time as `now_ms`, and use the timers and callbacks that they are given. Kafka's
 counterparts: CoordinatorShard, CoordinatorResult, CoordinatorPlayback.
@@ -26,7 +27,9 @@ from storage.producer_entry import VerificationGuard
 T = TypeVar("T")
 
 OnDone: TypeAlias = Callable[[ErrorCode, int], None]
-"""A callback for the end of an operation, given (error, now_ms). The error is NONE if its records are committed."""
+"""A callback for the end of an operation, given (error, now_ms). The error is NONE if the operation's records are
+committed.
+"""
 
 TimerKey: TypeAlias = tuple[str, ...]
 
@@ -50,9 +53,9 @@ class EncodedRecords(msgspec.Struct):
 class CoordinatorResult(msgspec.Struct, Generic[T], eq=False):
     """The result of an operation on a shard: a reply, and the records to append.
 
-    A reply must not show uncommitted state. So `saw` names the groups or transactional ids that the reply shows, and
-    the reply waits until their records are committed. `saw=None` names every group or id of the shard, and `saw=()`
-    names none.
+    A reply must not show uncommitted state. So `saw` names the groups or transactional ids whose state the reply shows.
+    The reply waits until the records of those groups or ids are committed. `saw=None` names every group or id of the
+    shard, and `saw=()` names none.
 
     With `is_atomic`, `records` go into one batch. Otherwise they may be split into several batches.
     """

@@ -1,4 +1,4 @@
-"""Removes or replaces obsolete entries, such as expired offsets, from a shard in slices of a few milliseconds.
+"""Removes or replaces a shard's obsolete entries, such as expired offsets, working in slices of a few milliseconds.
 
 A shard may have a million entries, so a scan takes many iterations of the event loop. The scan collects obsolete
 entries until they fill a batch. It then writes the batch, and continues once the batch is committed.

@@ -1,9 +1,9 @@
 """The timers of a shard. Each timer has a key, and is replaced when the key is scheduled again. All timers are
 cancelled when the shard is unloaded.
 
-Every heartbeat prolongs a session, so prolonging a timer has to be cheap. Prolonging only changes the timer's stored
-deadline. The event loop still calls the timer at the old deadline, and the timer then schedules itself again for the
-remaining time. Kafka's counterpart: CoordinatorTimerImpl over the SystemTimer.
+Every heartbeat prolongs a member's session timer, so prolonging a timer has to be cheap. Prolonging only changes the
+timer's stored deadline. The event loop still calls the timer at the old deadline, and the timer then schedules itself
+again for the remaining time. Kafka's counterpart: CoordinatorTimerImpl over the SystemTimer.
 """
 
 from __future__ import annotations
@@ -24,16 +24,17 @@ class Alarm(Protocol):
 
 class AlarmClock(Protocol):
     def schedule(self, deadline_s: float, callback: Callable[[], None]) -> Alarm:
-        """Calls back once at `deadline_s`, on the monotonic clock, unless the alarm is cancelled before."""
+        """Calls `callback` when the monotonic clock reaches `deadline_s`, unless the returned alarm is cancelled
+        first."""
         ...
 
 
 class LoopAlarms:
     """Schedules callbacks on the running event loop, at deadlines that are measured by the node's clock.
 
-    Thousands of callbacks may be due at once: for example, one for each member of a group, or those of all shards after
-    topics are deleted. Running them together would block the event loop, so they are spread over several loop
-    iterations.
+    Thousands of callbacks may be due at once: for example, one for each member of a group. Deleting topics can also
+    make callbacks due in all shards. Running so many callbacks together would block the event loop, so they are spread
+    over several loop iterations.
     """
 
     def __init__(self, clock: Clock) -> None:
@@ -102,7 +103,8 @@ class _Entry:
 
 
 class KeyedTimers:
-    """A shard's timers, one per key (implements ShardTimers). `perform` runs the operation of a timer that is due."""
+    """A shard's timers, one per key (implements ShardTimers). When a timer is due, its operation is passed to the
+    `perform` callback."""
 
     def __init__(self, alarms: AlarmClock, clock: Clock, perform: Callable[[TimerKey, TimedOperation], None]) -> None:
         self._alarms = alarms

@@ -1,7 +1,7 @@
-"""Converts calls and results to and from the messages of the share coordinator's five APIs.
+"""Converts between the messages of the share coordinator's five APIs and the internal call and result objects.
 
-All five APIs have the same structure: a group id, and partitions grouped by topic. They differ only in the fields of a
-partition. Those fields have the same names as the fields of the call and result classes.
+All five APIs have the same structure: a group id, and partitions grouped by topic. They differ only in the fields of
+each partition's entry. Those fields have the same names as the fields of the call and result classes.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from protocol.schema import Message
 class _MessageFormat(NamedTuple):
     api_key: int
     name: str
-    """The common prefix of two class names: those of a topic's entry in the request and in the response.
+    """The prefix of the class names for topic entries. The request and the response each have such a class.
 
     For example, "ReadState" gives `ReadStateData` for the request and `ReadStateResult` for the response.
     """
@@ -65,7 +65,8 @@ def request_of(kind: type[Call], group_id: str, calls: Mapping[SharePartitionKey
 
 
 def calls_in(request: Any) -> list[tuple[SharePartitionKey, Call]]:
-    """Returns (share partition, call) for each entry in a request to the share coordinator.
+    """Splits a request to the share coordinator into one `Call` per partition entry. Returns (share partition, call)
+    pairs.
 
     A share partition may appear more than once, because Apache Kafka batches writes.
     """

@@ -5,8 +5,9 @@ call triggers the creation of that topic. If the coordinator is on this node, it
 network.
 
 Each key has at most one call in progress, and further calls for that key wait in a queue. Queued writes are merged into
-one write. A call is repeated while its coordinator is moving or loading, for `PATIENCE_S` at most. Retries are safe,
-because a repeated write never moves the start offset back. Counterparts: DefaultStatePersister, PersisterStateManager.
+one write. While the coordinator is moving or loading, a call is retried for up to `PATIENCE_S`. Retries are safe,
+because a repeated write never moves the share partition's start offset back. Counterparts: DefaultStatePersister,
+PersisterStateManager.
 """
 
 from __future__ import annotations
@@ -45,7 +46,7 @@ than the clients' request timeout, so a client gets a response before it gives u
 BACKOFF_S: Final = 0.01
 BACKOFF_MAX_S: Final = 0.5
 WAITING_MAX: Final = 10_000
-"""The most calls that may be queued for one share partition."""
+"""The maximum number of calls that may be queued for one share partition."""
 MERGED_BATCHES_MAX: Final = 10_000
 
 _PASSING: Final = frozenset(
@@ -202,7 +203,7 @@ class StatePersister:
 
 
 def _merge_writes(queue: deque[_Pending]) -> None:
-    """Merges the writes at the head of a queue into one, as long as they have the same state epoch and leader epoch."""
+    """Merges consecutive writes at the head of a queue into one, if their state epochs and leader epochs match."""
     head, write = queue[0], queue[0].call
     if not isinstance(write, Write):
         return

@@ -1,7 +1,7 @@
 """A client for the share coordinator on another broker, which may run Apache Kafka.
 
-Each request carries calls of one kind for one group. While the maximum number of requests is in flight, new calls are
-queued and later sent together. Counterpart: the send thread of PersisterStateManager.
+Each request carries calls of one kind for one group. The number of requests in flight is limited. At the limit, new
+calls are queued, and later sent together. Counterpart: the send thread of PersisterStateManager.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ class RemoteCoordinator:
     def call(self, key: SharePartitionKey, call: Call, give: Callable[[StateResult], None]) -> None:
         """Queues a call to the remote coordinator.
 
-        `give` is called once, with the result. At most one call per key may be in progress.
+        `give` is called once, with the result. At most one call per share partition may be in progress.
         """
         self._waiting.setdefault((type(call), key.group_id), {})[key] = call, give
         if len(self._senders) < SHARE_REQUESTS_IN_FLIGHT:

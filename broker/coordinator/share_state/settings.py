@@ -15,11 +15,11 @@ class ShareStateSettings(NamedTuple):
     load_buffer_bytes: int = 5 * 1024 * 1024
     compression: int = 0
     records_between_prunings: int = 50_000
-    """How many new records in a `__share_group_state` partition trigger an early pruning. A shard with many share
-    partitions uses a higher number.
+    """How many new records in a `__share_group_state` partition trigger an early pruning. The number is raised if that
+    partition holds the state of many share partitions.
 
-    Pruning deletes the partition's obsolete records, and otherwise runs only periodically. Early pruning keeps loading
-    fast, because a load replays the whole log. Kafka has no such limit.
+    Pruning deletes the partition's obsolete records, and normally runs periodically. Early pruning shortens the
+    coordinator's load time, because loading replays the whole log. Kafka has no such limit.
     """
 
     @classmethod

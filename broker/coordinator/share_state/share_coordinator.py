@@ -1,4 +1,4 @@
-"""The share coordinator's interface for the request handlers, the persister and the node. Counterpart:
+"""The share coordinator's interface, which is used by the request handlers, the persister and the node. Counterpart:
 ShareCoordinatorService.
 """
 
@@ -79,9 +79,10 @@ class ShareCoordinator(Coordinator["ShareShard"]):
             self.runtime.for_each_shard(lambda shard: shard.pruning.sweep_soon())
 
     def call(self, key: SharePartitionKey, call: Call, give: Callable[[StateResult], None]) -> None:
-        """Runs a call on the key's shard, and passes the result to `give` once, possibly before returning.
+        """Runs `call` on the shard that owns `key`. `give` receives the result exactly once, possibly before this
+        method returns.
 
-        `give` must not make another call.
+        `give` must not call this method.
         """
         if self._partitions is None:
             give(refusal(ErrorCode.COORDINATOR_NOT_AVAILABLE))

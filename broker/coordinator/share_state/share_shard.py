@@ -63,7 +63,8 @@ class LogPruner:
     - A periodic new snapshot for each share partition without traffic.
     - A tombstone for each share partition of a deleted topic.
 
-    Counterparts: ShareCoordinatorOffsetsManager, snapshotColdPartitions and maybeCleanupShareState of the shard.
+    Counterparts: ShareCoordinatorOffsetsManager, and ShareCoordinatorShard's snapshotColdPartitions and
+    maybeCleanupShareState.
     """
 
     def __init__(
@@ -82,7 +83,8 @@ class LogPruner:
         self._exists = exists
         self._delete_records = delete_records
         self._swept_offset = 0
-        """The log end offset when the last sweep began. A sweep writes the snapshots and tombstones that are due."""
+        """The log end offset when the last sweep began. A sweep goes through all share partitions, and writes a
+        snapshot or tombstone for each one that needs it."""
         self._pruned_offset = 0
         self._is_sweeping = False
         self._is_sweep_due = False
@@ -101,7 +103,8 @@ class LogPruner:
 
     @property
     def _records_max(self) -> int:
-        """The number of new records in the shard's log that triggers the next pruning (a deletion of obsolete records).
+        """How many records must be added to the shard's log to trigger the next pruning (a deletion of obsolete
+        records).
 
         This is the configured number or four times the number of share partitions, whichever is greater. The number
         grows with the shard because each pruning may first write a snapshot of every share partition. If a large shard
@@ -177,8 +180,8 @@ class ShareShard:
     ) -> None:
         """Creates an empty shard.
 
-        `exists` says whether the topic partition in a share partition's key exists. If it does, `leader_epoch_of`
-        returns that partition's leader epoch.
+        A share partition's key names a topic partition. The function `exists` checks whether the cluster has that topic
+        partition. If so, `leader_epoch_of` returns its leader epoch.
         """
         self.states = StoredStates()
         self.pruning = LogPruner(self.states, settings, timers, exists, delete_records)

@@ -1,7 +1,8 @@
 """The state of share partitions as stored in a shard's log, and the records that change that state.
 
-A snapshot has the whole state of a key. An update adds to the last snapshot. A tombstone of the snapshot deletes the
-key. Counterparts: ShareGroupOffset, ShareCoordinatorRecordHelpers.
+A snapshot record has the whole state of one share partition. An update record adds to the last snapshot. A tombstone
+with a snapshot's key deletes the share partition's state. Counterparts: ShareGroupOffset,
+ShareCoordinatorRecordHelpers.
 """
 
 from __future__ import annotations
@@ -81,7 +82,7 @@ def batches_of(listed: Iterable[Any]) -> list[StateBatch]:
 
 
 def listed_as(kind: Any, batches: Iterable[StateBatch]) -> list[Any]:
-    """Converts state batches into a list of `kind` structs, for a record or message."""
+    """Converts state batches into a list of `kind` structs, for a log record, a request or a response."""
     return [
         kind(first_offset=first, last_offset=last, delivery_state=state, delivery_count=count)
         for first, last, state, count in batches
@@ -124,8 +125,8 @@ def combine_batches(batches: Iterable[StateBatch], start_offset: int) -> list[St
 
     Offsets below `start_offset` are dropped.
 
-    Where batches overlap, the higher delivery count wins, and then the higher state. So the order of the batches
-    does not matter. Counterpart: PersisterStateBatchCombiner.
+    Where batches overlap, the higher delivery count wins. At equal counts, the higher delivery state code wins. So the
+    order of the batches does not matter. Counterpart: PersisterStateBatchCombiner.
     """
     coming = sorted((each for each in batches if each.last_offset >= start_offset), reverse=True)
     begun: list[tuple[int, int, int]] = []  # a heap with the winner on top: -count, -state, last offset

@@ -42,7 +42,7 @@ def state_partition_for(key: SharePartitionKey, partitions: int) -> int:
 
 
 class StateBatch(NamedTuple):
-    """A range of consecutive records in a share partition that have the same delivery state and delivery count."""
+    """A range of a share partition's records, all with the same delivery state and delivery count."""
 
     first_offset: int
     last_offset: int
@@ -51,8 +51,8 @@ class StateBatch(NamedTuple):
 
 
 class StateResult(NamedTuple):
-    """The share coordinator's response to any kind of call. Fields that do not apply to the call keep their
-    defaults.
+    """The share coordinator's response to a `Call`. All kinds of call share this result type. Fields that do not apply
+    to the call keep their defaults.
     """
 
     error: ErrorCode = ErrorCode.NONE
@@ -71,7 +71,7 @@ _DONE_STATES: Final = (2, 4)
 
 
 def complete_count_from(batches: Iterable[StateBatch], offset: int) -> int:
-    """Returns how many records from an offset on need no further delivery. The batches must be disjoint."""
+    """Returns how many records at or after `offset` need no further delivery. The batches must be disjoint."""
     done = (each for each in batches if each.delivery_state in _DONE_STATES and each.last_offset >= offset)
     return sum(each.last_offset + 1 - max(each.first_offset, offset) for each in done)
 
@@ -103,8 +103,8 @@ class Write(NamedTuple):
         """Returns (start offset, count of completed deliveries) after this write, given the two values before the
         write.
 
-        The result is the greater of the old pair and this write's pair, compared by start offset first. So a write that
-        arrives late or twice cannot undo progress.
+        This write carries its own pair of values. The result is whichever pair is greater, comparing the start offsets
+        first. So a write that arrives late or twice cannot undo progress.
         """
         return max((start_offset, complete_count), (self.start_offset, self.delivery_complete_count))
 
@@ -123,8 +123,8 @@ Call: TypeAlias = Initialize | Read | Write | Delete | ReadSummary
 class Persister(Protocol):
     """The interface through which partition leaders read and write share state.
 
-    Calls for one key take effect in order. A returned future never raises; errors are reported in its result. After
-    COORDINATOR_NOT_AVAILABLE, a write may still have happened.
+    Calls for the same share partition take effect in order. A returned future never raises; errors are reported in its
+    result. After COORDINATOR_NOT_AVAILABLE, a write may still have happened.
     """
 
     def call(self, key: SharePartitionKey, call: Call) -> asyncio.Future[StateResult]: ...

@@ -15,6 +15,6 @@ does not use up a producer epoch.
 until each leader has answered or the partition is deleted.
 
 The first records of a transaction in a partition must be verified with the coordinator (`transaction_verifier.py`). The
-log issues a token (a guard) before the coordinator is asked, and the append must present that token. A marker that is
-written in between invalidates the token.
+partition's log issues a token (a verification guard) before the coordinator is asked, and the append must present that
+token. A marker that is written in between invalidates the token.
 """

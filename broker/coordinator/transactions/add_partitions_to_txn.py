@@ -1,4 +1,5 @@
-"""Asks transaction coordinators to add partitions to a transaction, or only to verify that they were added.
+"""Asks transaction coordinators to add partitions to a transaction, or to verify that the transaction already includes
+them.
 
 A partition's leader asks before a producer's first append to the partition in a transaction (KIP-890). For newer
 clients, the coordinator is asked to add the partition. Older clients add it themselves, so for them the coordinator
@@ -228,7 +229,7 @@ def _complete_requests(response: AddPartitionsToTxnResponse, requests: Mapping[s
 
 
 def _error_for_producer(code: ErrorCode, operation: SupportedOperation) -> ErrorCode:
-    """Translates a coordinator's error into an error that the producer understands, given its request version."""
+    """Translates a coordinator's error into an error that is valid for the version of the producer's request."""
     if code == ErrorCode.PRODUCER_FENCED:
         return ErrorCode.INVALID_PRODUCER_EPOCH
     if code == ErrorCode.TRANSACTION_ABORTABLE and operation is SupportedOperation.VERIFY:

@@ -6,7 +6,7 @@ that function has no ids left, the error is COORDINATOR_LOAD_IN_PROGRESS, which 
 
 There is one difference from Kafka. While a change is being replicated, Kafka's coordinator rejects all further changes
 with CONCURRENT_TRANSACTIONS. That happens even when a producer adds two partitions at the same time. Here the second
-change builds on the first, and both responses wait until they are committed.
+change builds on the first, and both responses wait until the changes are committed.
 
 Counterpart: TransactionCoordinator.
 """
@@ -91,8 +91,8 @@ def _may_be(transaction: Transaction, expected: ProducerIdAndEpoch) -> bool:
 def _is_next(transaction: Transaction, producer: ProducerIdAndEpoch) -> bool:
     """Whether `producer` is the producer id and epoch for the next transaction, while `transaction` is still ending.
 
-    A transaction is ending from the decision to commit or abort until its markers are written. During that time,
-    requests for the next transaction have to wait.
+    A transaction is "ending" if the coordinator has decided to commit or abort it, but its markers are not all written
+    yet. During that time, requests for the next transaction have to wait.
     """
     return transaction.state.is_prepared and (producer.producer_id, producer.epoch) == identity_when_complete(
         transaction
@@ -184,10 +184,10 @@ def _end_with_bump(
     A request with the current epoch ends the current transaction. A request with the previous epoch is normally a
     retry: the first attempt bumped the epoch, and its response was lost.
 
-    But it is a retry only if a version 2 client ended the last transaction. Suppose that producer A has epoch 5.
-    Producer B, an older client, takes over the transactional id with epoch 6, and ends a transaction without a bump.
-    Now an EndTxn from A has the previous epoch, yet it is no retry, so A is fenced. Kafka treats the request as a
-    retry, and both producers end up with epoch 6.
+    But such a request counts as a retry only if the last transaction was ended by a version 2 client. Suppose that
+    producer A has epoch 5. Producer B, an older client, takes over the transactional id with epoch 6, and ends a
+    transaction without a bump. Now an EndTxn from A has the previous epoch, but is not a retry. So A is fenced. Kafka
+    treats the request as a retry, and both producers end up with epoch 6.
     """
     if _is_next(transaction, producer):
         return ErrorCode.CONCURRENT_TRANSACTIONS
@@ -237,7 +237,7 @@ def _prepared_with_bump(
 def abort_without_client(
     transaction: Transaction, server_version: int, take_producer_id: TakeProducerId, now_ms: int
 ) -> Decision:
-    """Returns the state that aborts an ongoing transaction and fences its producer with a new epoch.
+    """Aborts an ongoing transaction, and fences its producer with a new epoch. Returns the next state.
 
     This is used when the transaction times out, or when its producer restarts.
     """

@@ -7,14 +7,15 @@ If the shard's own log has lost records, the coordinator may have forgotten epoc
 recovers as follows:
 
 - It *retires* every producer id from before the loss. That is, it gives the id the highest possible epoch, which fences
-  the producer. The next producer gets a new id, and so cannot commit old records by accident.
+  the producer. The next producer with that transactional id gets a new producer id, and so cannot commit old records by
+  accident.
 - It sends no markers for a retired id. A marker ends whichever transaction the producer has open in a partition. That
   transaction may be newer than the one that the shard remembers.
-- Instead, each partition's leader asks the coordinator how to end its open transactions (open_transactions.py). A
-  transaction may have committed and still look open, because the partition lacks its marker. To recognize that case,
-  the shard stores a `Commit` that identifies the records of each producer's last committed transaction. The leader is
-  told to commit if the open transaction matches that `Commit`. Otherwise the leader is told to abort. (For an
-  exception, see `_is_commit_without_evidence`.)
+- Instead of receiving markers, each partition's leader asks the coordinator how to end the partition's open
+  transactions (open_transactions.py). A transaction may have committed and still look open, because the partition lacks
+  its marker. To recognize that case, the shard stores a `Commit` that identifies the records of each producer's last
+  committed transaction. The leader is told to commit if the open transaction matches that `Commit`. Otherwise the
+  leader is told to abort. (For an exception, see `_is_commit_without_evidence`.)
 
 The recovery needs only the log and the metadata. So if it is interrupted, the next coordinator continues it.
 """
@@ -39,7 +40,7 @@ from protocol.ids import TopicPartition
 
 
 class LossRecovery:
-    """Tracks which transactional ids must be fenced or aborted after a log has lost records.
+    """Tracks which producers must be fenced and which transactions must be aborted after a log has lost records.
 
     It also tells partition leaders whether their open transactions were committed or aborted.
     """
@@ -75,8 +76,8 @@ class LossRecovery:
             self.to_retire[transactional_id] = None
 
     def on_loaded(self, transaction: Transaction) -> bool:
-        """Plans the recovery of a newly loaded transaction, if this shard's log or one of the transaction's partitions
-        has lost records.
+        """Plans the recovery of a newly loaded transaction. A recovery is needed only if this shard's log or one of the
+        transaction's partitions has lost records.
 
         Returns True if the shard may end the transaction as usual, by sending markers. Returns False if the partitions'
         leaders will end it instead.
@@ -161,9 +162,9 @@ class LossRecovery:
 def _is_commit_without_evidence(transaction: Transaction) -> bool:
     """Whether the transaction is in PREPARE_COMMIT but has no stored `Commit` that identifies its records.
 
-    Apache Kafka, older releases and transaction.version 0 store no `Commit`. The recovery must not abort such a
-    transaction, because some of its partitions may have a commit marker already. So the shard completes the transaction
-    by sending ordinary commit markers.
+    No `Commit` is stored by Apache Kafka, by older releases, or with transaction.version 0. The recovery must not abort
+    a transaction in this state, because some of its partitions may have a commit marker already. So the shard completes
+    the transaction by sending ordinary commit markers.
     """
     return transaction.state is TransactionState.PREPARE_COMMIT and transaction.last_commit is None
 
@@ -173,8 +174,8 @@ def is_retired(transaction: Transaction) -> bool:
 
 
 def retire(transaction: Transaction) -> Transaction:
-    """Returns a completed copy of the transaction with the highest possible epoch, which fences its producer id for
-    good.
+    """Returns a copy of the transaction in a finished state, with the highest possible producer epoch. That epoch
+    fences the producer id for good.
     """
     state = transaction.state
     if not state.is_at_rest:

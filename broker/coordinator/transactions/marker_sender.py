@@ -7,14 +7,14 @@ If a marker cannot be written, the next step depends on the cause:
 
 - The write failed. The marker is sent again after a pause, or as soon as the metadata changes. The leader is looked up
   again, because it may have changed.
-- The partition has no leader. The marker waits for one. Kafka drops such markers, which leaves transactions in the
-  partition that never end.
+- The partition has no leader. The marker waits for one. Kafka drops such markers, so their transactions never end in
+  that partition.
 - The partition is gone from the metadata. It needs no marker.
 - The partition rejects the marker, because it knows a later producer or coordinator epoch. If this coordinator's epoch
-  has risen since it sent the marker, the marker is sent again. Otherwise the transaction stays incomplete until the
-  shard is loaded again, as in Kafka.
+  has risen since it sent the marker, the marker is sent again. Otherwise the transaction stays incomplete until its
+  partition of `__transaction_state` is loaded again, as in Kafka.
 
-The number of waiting markers has no limit of its own, because each transactional id has at most one transaction.
+The number of waiting markers needs no explicit limit, because each transactional id has at most one transaction.
 Counterpart: TransactionMarkerChannelManager, TransactionMarkerRequestCompletionHandler.
 """
 
@@ -153,14 +153,16 @@ class LocalMarkers(Protocol):
     """Writes transaction markers to the partitions that this broker leads."""
 
     def write_markers(self, markers: Sequence[PartitionMarker]) -> ResultOrFuture[MarkerErrors]:
-        """Appends markers, and returns an error code for each partition once they are replicated. Never raises an
-        exception.
+        """Appends markers. The result has an error code for each partition, and is ready once the markers are
+        replicated. Never raises an exception.
         """
         ...
 
 
 class MarkerSender:
-    """Sends transaction markers to partition leaders until they are written. It watches metadata for new leaders."""
+    """Sends transaction markers to partition leaders, and retries until the markers are written. Watches the metadata
+    for new leaders.
+    """
 
     def __init__(
         self,
@@ -330,8 +332,8 @@ class MarkerSender:
         """Handles each partition's result for the marker in `entry`. Returns the partitions that succeeded.
 
         The marker is normally sent again to the partitions that failed. But a partition may reject the marker because
-        of an outdated epoch. The coordinator then stops sending this transaction's markers, unless the coordinator
-        epoch has risen in the meantime.
+        of an outdated epoch. The coordinator then stops sending this transaction's markers. But if the coordinator's
+        own epoch has risen since the marker was sent, the marker is sent again.
         """
         pending = entry.pending
         written: set[TopicPartition] = set()
@@ -359,8 +361,8 @@ class MarkerSender:
         return epoch is not None and entry.coordinator_epoch < epoch
 
     def failed(self, entries: Iterable[MarkerEntry]) -> None:
-        """Schedules markers to be sent again, after their request got no response. The leader may not have written
-        them.
+        """Schedules markers to be sent again, after a WriteTxnMarkers request got no response. The leader may not have
+        written the markers.
         """
         self._send_later(entry for entry in entries if not entry.pending.is_cancelled)
 
@@ -383,7 +385,8 @@ class _MarkerQueue:
             self._task = asyncio.get_running_loop().create_task(self._run())
 
     def take_if(self, condition: Callable[[MarkerEntry], bool]) -> list[MarkerEntry]:
-        """Removes and returns the queued markers that meet `condition`, for example because their leader has changed.
+        """Removes and returns the queued markers that meet `condition`, such as markers for a partition with a new
+        leader.
 
         A request may be in flight to the broker. If every marker in that request meets `condition`, the request is
         cancelled and its markers are retried later. This keeps them from waiting for a broker that may never respond.

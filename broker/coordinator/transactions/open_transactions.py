@@ -1,13 +1,14 @@
 """Ends the transactions that remain open in this broker's partitions because a log has lost records.
 
-A transaction can stay open forever in two cases: its partition has lost the marker, or its coordinator has lost the
-transaction's record. So the partition's leader asks the coordinator how to end the transaction (loss_recovery.py).
+A transaction can stay open forever in two cases: a partition has lost the transaction's marker, or the coordinator has
+lost the transaction's state. So the partition's leader asks the coordinator how to end the transaction
+(loss_recovery.py).
 
 The leader cannot tell which coordinator to ask. That depends on the transactional id, and the partition's log has only
 the producer id. So the leader asks all coordinator shards. If every shard replies that it does not know the producer
 id, the leader aborts the transaction.
 
-This module is a metadata publisher, and runs after the publishers that elect the coordinators.
+This module is a metadata publisher, and runs after the publishers that tell the coordinators which shards they lead.
 """
 
 from __future__ import annotations
@@ -39,8 +40,8 @@ from storage.producer_entry import RECOVERY_MARKER_VERSION
 RETRY_S: Final = 0.05
 RETRY_MAX_S: Final = 1.0
 LATE_APPEND_S: Final = 30.0
-"""After a coordinator's log has lost records, this broker looks for open transactions at once, and again after this
-delay.
+"""The delay before a second search for open transactions. This broker makes the first search as soon as it learns that
+a coordinator's log has lost records.
 
 The coordinator may have allowed a transaction's first append just before the loss. If that append is still waiting for
 a slow disk, the first search misses the transaction.
@@ -80,8 +81,9 @@ class OpenTransactions:
     def serve(self, call: Call) -> ResultOrFuture[Reply]:
         """Handles a private call from another broker about open transactions.
 
-        A coordinator asks for a producer's open transactions in partitions that this broker leads. A partition leader
-        asks whether its open transactions were committed or aborted.
+        There are two kinds of call. In one, a coordinator asks for a producer's open transactions in the partitions
+        that this broker leads. In the other, a partition leader asks whether its open transactions were committed or
+        aborted.
         """
         if call.check is not None:
             return map_result(self._checks.check_here(call.check), Reply)

@@ -15,8 +15,8 @@ concurrent transactions.
 A sync is skipped only if the leader's recovery point shows that the data is already on disk. The flush settings are no
 proof of that, because they differ between nodes and may change during a transaction.
 
-For step 1, the coordinator must always ask the leaders. It does not know which records they have appended for the
-transaction, or which flush settings applied at the time.
+For step 1, the coordinator must always send a sync request to the partitions' leaders. The coordinator does not know
+which records they have appended for the transaction, or which flush settings applied at the time.
 """
 
 from __future__ import annotations
@@ -44,9 +44,9 @@ CALL_TIMEOUT_S: Final = 5.0
 
 
 class PartitionChecks:
-    """Lets the coordinator ask partition leaders where a transaction begins in their logs.
+    """Lets the transaction coordinator ask each partition's leader where a transaction begins in the leader's log.
 
-    The coordinator can also ask the leaders to sync those logs to disk. This class implements `Partitions`.
+    The coordinator can also ask the leaders to sync their logs to disk. This class implements `Partitions`.
     """
 
     def __init__(
@@ -128,7 +128,8 @@ class PartitionChecks:
         return (await self.send(leader, Call(check=call))).checked
 
     async def send(self, broker_id: int, call: Call) -> Reply:
-        """Sends a private call to another broker, as a tagged field of an otherwise empty WriteTxnMarkers request.
+        """Sends a Barnabas-specific call to another broker, in a tagged field of an otherwise empty WriteTxnMarkers
+        request.
 
         Returns an empty reply after any failure.
         """

@@ -1,8 +1,8 @@
 """Handles AddPartitionsToTxn in the format of version 4 and later. One request may have several transactions, which may
 belong to different shards of this coordinator.
 
-It is called by the API's handler, and directly by the partition leaders in this process. Counterpart: the inner part of
-KafkaApis.handleAddPartitionsToTxnRequest.
+The API's request handler calls this module. Partition leaders in the same process call it directly. Counterpart: the
+inner part of KafkaApis.handleAddPartitionsToTxnRequest.
 """
 
 from __future__ import annotations

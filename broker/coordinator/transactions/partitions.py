@@ -24,8 +24,8 @@ class Partitions(Protocol):
     def can_recover(self) -> bool:
         """Whether all unfenced brokers support the recovery of transactions after a log has lost records.
 
-        A broker with this support can tell a coordinator which transactions are open in the broker's partitions. If a
-        loss would leave such a transaction open forever, the broker also ends the transaction.
+        A broker with this support can tell a coordinator which transactions are open in the broker's partitions. The
+        broker also ends any transaction that the loss of records would leave open forever.
         """
         ...
 
@@ -72,7 +72,7 @@ def check_until(
 ) -> None:
     """Runs `check` repeatedly, with pauses, until `accept` returns True for its result.
 
-    This function does not wait. But if the first result is available at once, `accept` is called before it returns.
+    This function does not wait. But if the first result is available at once, it calls `accept` before returning.
     """
 
     def on_result(result: CheckResult) -> None:

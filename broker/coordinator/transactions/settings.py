@@ -16,9 +16,10 @@ class TransactionSettings(msgspec.Struct, frozen=True, kw_only=True):
     is_two_phase_commit_enabled: bool = False
     is_leader_check_enabled: bool = True
     write_timeout_ms: int = 5_000
-    """How long a response waits for replication. After that, the client is told to look up the coordinator again.
+    """How long the coordinator waits for its write to be replicated before it responds. After that, the client is told
+    to look up the coordinator again.
 
-    Kafka has no such setting: it waits for as long as the transaction's timeout.
+    Kafka has no such setting: it uses the transaction's timeout.
     """
 
     @classmethod

@@ -32,13 +32,12 @@ NO_PRODUCER_ID: Final = -1
 NO_PRODUCER_EPOCH: Final = -1
 NO_TIME: Final = -1
 EPOCH_MAX: Final = 2**15 - 1
-"""The highest producer epoch. This epoch is never given to a client, so that a higher epoch is always left for fencing
-the client.
-"""
+"""The highest producer epoch. Clients only get lower epochs, so the coordinator can always bump the epoch to fence a
+client."""
 NO_TIMEOUT_MS: Final = 2**31 - 1
 """The timeout of two-phase commit transactions (KIP-939), which is so long that they never time out."""
 EPOCH_BUMP_VERSION: Final = 2
-"""The transaction.version from which every transaction has an epoch of its own."""
+"""The lowest transaction.version in which every transaction gets a new producer epoch."""
 
 
 class TransactionState(IntEnum):
@@ -78,7 +77,8 @@ class Transaction(msgspec.Struct, frozen=True, kw_only=True):
     """The immutable state of one transactional id.
 
     `last_epoch` is the producer's previous epoch, kept so that the producer can retry the request that bumped the epoch
-    (KIP-360). It is -1 if no such retry is allowed. It is written to the log from transaction.version 1 on.
+    (KIP-360). It is -1 if no such retry is allowed. The transaction log stores it only if transaction.version is 1 or
+    higher.
 
     `next_producer_id` is used if the producer's current id has run out of epochs. The producer gets this new id when
     the transaction completes.
@@ -98,9 +98,8 @@ class Transaction(msgspec.Struct, frozen=True, kw_only=True):
     client_version: int = 0
     """The transaction.version that the client has used."""
     last_commit: Commit | None = None
-    """Describes which records the last committed transaction included, and is kept until the next commit. A partition
-    that has lost its commit marker needs this description to learn that the transaction committed.
-    """
+    """Describes which records the last committed transaction included. The description is kept until the next commit. A
+    partition that has lost its commit marker needs it to learn that the transaction committed."""
 
     @property
     def is_epoch_exhausted(self) -> bool:
@@ -167,7 +166,8 @@ def with_new_epoch(transaction: Transaction, epoch: int, last_epoch: int, timeou
 def with_new_producer_id(
     transaction: Transaction, producer_id: int, last_epoch: int, timeout_ms: int, now_ms: int
 ) -> Transaction:
-    """Returns the state after InitProducerId with a new producer id, because the old one has run out of epochs."""
+    """Returns the state after an InitProducerId that replaces the producer id. An id is replaced when it has run out of
+    epochs."""
     assert transaction.state.is_at_rest and producer_id != transaction.producer_id
     return _next_state(
         transaction,
@@ -201,8 +201,8 @@ def prepare_end(
 ) -> Transaction:
     """Returns the transaction in PREPARE_COMMIT or PREPARE_ABORT. This decision cannot be taken back.
 
-    Transaction version 2 differs in two ways. First, this function also bumps the epoch. Second, a transaction without
-    partitions may be aborted, because the client may not know whether any partitions were added.
+    Transaction version 2 differs from earlier versions in two ways. First, this function also bumps the epoch. Second,
+    a transaction without partitions may be aborted, because the client may not know whether any partitions were added.
     """
     assert state.is_prepared and not transaction.state.is_prepared
     assert transaction.state is TransactionState.ONGOING or state is TransactionState.PREPARE_ABORT

@@ -1,14 +1,14 @@
 """Writes the markers that end transactions, in the partitions that this broker leads.
 
-This module handles WriteTxnMarkers requests. A marker is a control batch of a producer. The leader appends it after two
-checks (producer_entry.py):
+This module handles WriteTxnMarkers requests. A marker is a control batch that carries a producer's id and epoch. The
+leader appends it after two checks (producer_entry.py):
 
-- The marker's producer epoch must not be older than the last one in the log. From transaction version 2 on, it must be
-  newer.
+- The marker's producer epoch must not be older than that producer's last epoch in the log. From transaction version 2
+  on, it must be newer.
 - The coordinator that sent the marker must not have been replaced.
 
 The marker takes effect when the high watermark passes it. The group coordinator writes the markers of
-`__consumer_offsets`, because they change its state.
+`__consumer_offsets`, because these markers change the group coordinator's state.
 
 The transaction coordinator of this same broker calls `write_markers`, without a request. Counterpart:
 KafkaApis.handleWriteTxnMarkersRequest; KIP-98, KIP-890, KIP-1228.
@@ -48,7 +48,8 @@ _NOT_READY: Final = frozenset(
         ErrorCode.NOT_COORDINATOR,
     }
 )
-"""The group coordinator's errors that become NOT_LEADER_OR_FOLLOWER, which transaction coordinators understand."""
+"""If the group coordinator fails to write a marker with one of these errors, NOT_LEADER_OR_FOLLOWER is reported
+instead. Transaction coordinators understand that error code."""
 
 
 class TransactionMarkers:
@@ -67,8 +68,8 @@ class TransactionMarkers:
     def _respond(self, errors: MarkerErrors) -> WriteTxnMarkersResponse:
         """Builds the WriteTxnMarkers response.
 
-        The response also lists the partitions whose markers are already synced to disk, so that the coordinator need
-        not ask in another request.
+        The response also lists the partitions whose markers are already synced to disk, so that the coordinator needs
+        no extra request to find that out.
         """
         response = _response_of(errors)
         written = (self._replicas.by_name.get(partition) for (_, partition), error in errors.items() if not error)

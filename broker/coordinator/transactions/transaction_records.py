@@ -2,8 +2,8 @@
 
 A record's key is a transactional id, and its value is the whole Transaction. Values are written in version 0 while
 transaction.version is 0, and in version 1 otherwise. Version 1 adds tagged fields, including the previous and next
-producer id (KIP-915, KIP-890). Partitions are sorted, whereas Kafka writes them in hash order. Counterpart:
-TransactionLog.
+producer id (KIP-915, KIP-890). A value lists its partitions in sorted order, whereas Kafka writes them in hash order.
+Counterpart: TransactionLog.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ class OwnRecord(CoordinatorRecord):
     """A record that this coordinator has made, together with the Transaction from which it was made.
 
     When the shard replays the record, it uses `transaction` directly and need not convert the record back. Converting a
-    version 0 record back would also lose the fields that this version cannot store.
+    version 0 record back would also lose the fields that version 0 cannot store.
     """
 
     transaction: Transaction

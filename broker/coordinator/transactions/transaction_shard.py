@@ -1,11 +1,12 @@
-"""One partition of `__transaction_state` as a state machine: the transactional ids that hash to it.
+"""The state machine for one partition of `__transaction_state`. It holds the transactional ids that hash to that
+partition.
 
 The log stores the Transaction of each id, and `hard_state` returns all of these Transactions. The progress of writing
 markers is kept only in memory.
 
 After the decision to commit or abort, a transaction is completed in three steps:
 
-- The record of the decision is committed. This step comes first, because markers cannot be taken back.
+- The decision is written to the log and replicated. This step comes first, because markers cannot be taken back.
 - The markers are written.
 - A completion record is appended.
 
@@ -109,7 +110,8 @@ class ProducerReply(msgspec.Struct, frozen=True):
 class CheckedCommit(NamedTuple):
     """The result of checking a transaction's partitions before a commit.
 
-    `transaction` is the state at the time of the check. `starts` says where the transaction begins in each partition.
+    `transaction` is the transaction's state at the time of the check. `starts` identifies the transaction's first
+    record in each partition.
     """
 
     transaction: Transaction
@@ -138,8 +140,8 @@ class TransactionShard:
     ) -> None:
         """Creates an empty shard.
 
-        `transaction_version` returns the finalized feature level, and `coordinator_epoch` returns this partition's
-        leader epoch.
+        `transaction_version` returns the finalized level of the feature transaction.version, and `coordinator_epoch`
+        returns this partition's leader epoch.
         """
         self.topic_partition = topic_partition
         self.transactions: dict[str, Transaction] = {}
@@ -246,8 +248,8 @@ class TransactionShard:
     def _is_busy(self, transactional_id: str) -> bool:
         """Whether requests for this transactional id must wait.
 
-        Requests wait while the id is being recovered after a log has lost records. They also wait while the completion
-        of the id's last transaction is being synced to disk.
+        If a log has lost records, requests wait until the id's state has been recovered. They also wait while the
+        completion of the id's last transaction is being synced to disk.
         """
         pending = self.completing.get(transactional_id)
         is_syncing = pending is not None and pending.is_synced and not pending.remaining
@@ -287,7 +289,8 @@ class TransactionShard:
     ) -> CoordinatorResult[ErrorCode]:
         """Adds partitions to a transaction.
 
-        If the producer's previous transaction is still being synced to disk, `TransactionCoordinator` delays the reply.
+        If the producer's previous transaction is still being completed, `TransactionCoordinator` waits briefly before
+        it calls this method.
         """
         if self.recovery.is_pending(transactional_id):
             return CoordinatorResult(_BUSY, saw=())
@@ -437,7 +440,7 @@ class TransactionShard:
             self._markers.send(pending)
 
     def _unsynced(self, partitions: Iterable[TopicPartition]) -> list[TopicPartition]:
-        """Returns those of `partitions` that may still need a disk sync before a transaction's completion can continue.
+        """Returns the `partitions` that may still need a disk sync before a transaction's completion can continue.
 
         Each step of the completion writes records: first the decision, then the markers, then the completion record.
         Call this method only after the current step's records are replicated. The transaction must be one that needs

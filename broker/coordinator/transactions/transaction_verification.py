@@ -1,4 +1,4 @@
-"""The types for verifying a transaction before records are appended in it.
+"""The types for verifying a transaction before its records are appended to a log.
 
 The Produce handler, the group coordinator and the verifier share them.
 
@@ -22,7 +22,9 @@ class SupportedOperation(Enum):
     """The operation that the client expects from the broker, derived from its request version."""
 
     VERIFY = "verify"
-    """The client has added the partition to its transaction itself, and does not know TRANSACTION_ABORTABLE."""
+    """The client itself has added the partition to the transaction. It does not know the error
+    TRANSACTION_ABORTABLE.
+    """
     VERIFY_ABORTABLE = "verify, and report abortable errors"
     ADD = "add"
     """The client expects the broker to add the partition to the transaction (transaction version 2)."""
@@ -41,7 +43,7 @@ class VerificationResult(msgspec.Struct, frozen=True):
     """The outcome of verifying a transaction before an append.
 
     `errors` has the partitions that must not be appended to. `guards` has a token for each partition whose log has no
-    records of the transaction yet. The append must present that token to the log.
+    records of the transaction yet. The caller must pass that token to the log when it appends the records.
     """
 
     errors: Mapping[TopicPartition, ErrorCode]

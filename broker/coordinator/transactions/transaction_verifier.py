@@ -32,7 +32,8 @@ from protocol.ids import TopicPartition
 from storage.producer_entry import VerificationGuard
 
 FIRST_PAUSE_MS: Final = 1
-"""The first pause before a verification is retried, while the producer's previous transaction is still being completed.
+"""The pause before the first retry of a verification. A verification is retried if the producer's previous transaction
+is still being completed.
 
 Completion usually takes a few milliseconds. Each further pause is twice as long, up to the configured backoff. Kafka
 waits for the configured backoff every time.
@@ -86,8 +87,8 @@ class TransactionVerifier:
     ) -> _PendingVerifications:
         """Starts a verification in each partition's log, and collects the tokens (guards) that the logs issue.
 
-        If a write to a log is still in progress on a slow disk, this waits for it first. Both the write and the
-        verification use the log's producer state.
+        If a write to a log is still in progress on a slow disk, the verification waits for that write, because both use
+        the log's producer state.
         """
         begun = _PendingVerifications(transaction, operation)
         for partition, sequence in sequences.items():
@@ -120,8 +121,8 @@ class TransactionVerifier:
     ) -> VerificationResult:
         """Asks the coordinator to verify the partitions. With `asks_again`, it retries on CONCURRENT_TRANSACTIONS.
 
-        If the caller has already sent the first request, `requested` has that request's verifications and its pending
-        response.
+        If the caller has already sent the first request, `requested` is (the verifications that were started, the
+        coordinator's pending response).
         """
         config = self._config()
         timeout_s = min(config.add_partitions_to_txn_retry_backoff_max_ms, config.request_timeout_ms) / 1000
@@ -167,5 +168,5 @@ class _PendingVerifications:
                 self.guards[partition] = guard
 
     def verified(self, errors: Errors = _NO_ERRORS) -> VerificationResult:
-        """Returns the verification's result, adding the `errors` that the coordinator reported."""
+        """Returns the verification's result, including the `errors` that the coordinator reported."""
         return VerificationResult({**self.errors, **errors}, self.guards)

@@ -1,10 +1,10 @@
 """Accepts new connections in batches.
 
-In each iteration of the event loop, uvloop accepts only one connection per listener. On a busy node, that is some
-dozens of connections per second. When many clients connect at once, the kernel's accept queue would then overflow.
-Clients would time out in that queue, and other nodes could not connect at all. So whenever the loop accepts a
-connection, the acceptor also accepts the connections queued behind it. The acceptor ignores errors, such as a lack of
-descriptors; the loop gets the same error on its next accept, and handles it.
+In each iteration of the event loop, uvloop accepts only one connection per listener. On a busy node, that allows only a
+few dozen connections per second. If many clients connected at once, the kernel's accept queue would overflow. Clients
+would time out in that queue, and other nodes could not connect at all. So whenever the loop accepts a connection, the
+acceptor also accepts the connections queued behind it. The acceptor ignores errors, such as a lack of descriptors; the
+loop gets the same error on its next accept, and handles it.
 """
 
 from __future__ import annotations
@@ -17,14 +17,14 @@ from contextlib import suppress
 from typing import Final
 
 BATCH_MAX: Final = 128
-"""The maximum number of connections that are accepted in one batch. Opening this many takes about 20 ms. The value is
-also the smallest default length of the kernel's accept queue on any system.
+"""The maximum number of connections that are accepted in one batch. Opening this many connections takes about 20 ms.
+The value is also the smallest default length of the kernel's accept queue on any system.
 """
 UNOPENED_MIN: Final = 8
-"""How many connections the acceptor may accept at a time while the server has no room for more connections.
+"""How many connections the acceptor still accepts at a time when the server is at its connection limit.
 
-The server rejects the surplus connections by closing them. A connection counts against this number from the time that
-it is accepted until it is handed to the server.
+The server then rejects these connections by closing them. A connection counts against this number from the time that it
+is accepted until it is handed to the server.
 """
 
 ProtocolFactory = Callable[[], asyncio.BaseProtocol]
@@ -39,12 +39,12 @@ class Acceptor:
         self._find_room = find_room
         self._unopened: set[asyncio.Task[None]] = set()
         self.behind_s = -math.inf
-        """The last time that more connections were waiting in the kernel's accept queue than one batch could take. The
+        """When the acceptor last reached the limit of one batch before it had emptied the kernel's accept queue. The
         queue may have overflowed then."""
 
     def accept(self, bound: socket.socket, make: ProtocolFactory) -> asyncio.BaseProtocol:
-        """Returns the protocol for the connection that the event loop has accepted on `bound`. Also accepts a batch of
-        further connections from the kernel's accept queue.
+        """Returns the asyncio protocol for the connection that the event loop has accepted on `bound`. Also accepts a
+        batch of further connections from the kernel's accept queue.
         """
         if isinstance(bound, socket.socket):  # A simulated listener has no accept queue.
             self._accept_batch(bound, make)

@@ -1,4 +1,4 @@
-"""The connection creation rate quota per IP address (KIP-612), from the metadata.
+"""Limits the rate of new connections from each IP address (KIP-612). The limits come from the cluster metadata.
 
 A connection over the limit is accepted but not served, and is closed after the throttle time. If it were closed
 immediately, the client would reconnect immediately. A connection over the limit does not count towards the rate.
@@ -83,8 +83,8 @@ class AddressQuota:
                 self._limits_by_name.setdefault(address, self._limits_of_names[host])
 
     def throttle_ms(self, address: str) -> int:
-        """Returns the throttle time for a new connection from the address, or 0 if it is within the quota. Only a
-        connection within the quota is counted.
+        """Returns the throttle time for a new connection from the address, or 0 if the connection is within the quota.
+        A throttled connection does not count towards the rate.
         """
         limit = self._limits.get(address, self._limits_by_name.get(address, self._default))
         if limit is None:

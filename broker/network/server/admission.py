@@ -4,7 +4,7 @@
 
 A new connection is WAITING until the limits on the number and rate of connections (`quota.py`) allow it. Only then do
 its TLS handshake and its first request begin. A connection is THROTTLED after a request that exceeded a client quota.
-Requests that have started complete in every state.
+Once a request has started, it runs to completion whatever the state.
 """
 
 from __future__ import annotations
@@ -35,8 +35,8 @@ class Admission:
     def __init__(self, handshakes: HandshakeQueue) -> None:
         self.state = ADMITTED
         """Whether the connection may proceed: WAITING, ADMITTED or THROTTLED. The state starts as ADMITTED, because
-        most connections never wait. For a connection that must wait, the server calls `defer` before reading its first
-        byte."""
+        most connections never wait. For a connection that must wait, the server calls `defer` before reading anything
+        from it."""
         self._handshakes = handshakes
         self.queue_key: Hashable = None
         """Selects the queue in which this connection's TLS handshake waits to run.

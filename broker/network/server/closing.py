@@ -3,7 +3,8 @@
     OPEN --- the peer closes in good order ---> PEER_CLOSED --- its last request has taken effect ---> CLOSED
     OPEN --- the node refuses or stops -------> STOPPED ------- the last response is sent -----------> CLOSED
 
-A reset, a timeout or a limit leads to CLOSED from any state. No state leads back.
+A TCP reset, a timeout or an exceeded limit leads to CLOSED from any state. A connection never returns to an earlier
+state.
 """
 
 from __future__ import annotations

@@ -30,8 +30,7 @@ TURN_MAX_S: Final = 0.05
 """The maximum time spent on TLS handshakes per event loop iteration.
 
 The time for handshakes is normally a share (`TURN_SHARE`) of the time that the iteration spent on other work, and at
-least `TURN_S`. A fixed time would not do: a busy node has few iterations per second, and would complete very few
-handshakes.
+least `TURN_S`. A busy node has few iterations per second, so with a fixed time it would complete very few handshakes.
 """
 OVERLOAD_AFTER_S: Final = 1.0
 OLDEST_EVERY: Final = 4
@@ -142,8 +141,8 @@ class HandshakeQueue:
         self._left_s.pop(connection, None)
 
     def tick(self, elapsed_s: float) -> None:
-        """Counts the elapsed time against each connection's authentication timeout, and rejects those whose time is up.
-        Time in which the server keeps a connection waiting does not count.
+        """Counts the elapsed time against each connection's authentication timeout, and rejects the connections that
+        have timed out. A connection's timeout is paused while the server keeps that connection waiting.
         """
         for connection in self._left_s:
             if not connection.is_kept_waiting:

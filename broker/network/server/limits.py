@@ -1,6 +1,6 @@
 """Closes idle connections (`connections.max.idle.ms`) and slow senders, without a timer per connection.
 
-Counterpart: Selector.IdleExpiryManager, which misses a peer that sends an occasional byte.
+Counterpart: Selector.IdleExpiryManager, which never disconnects a peer that sends an occasional byte.
 """
 
 from __future__ import annotations
@@ -35,8 +35,9 @@ class SenderPace:
         self.restart(None)
 
     def restart(self, now_s: float | None) -> None:
-        """Starts measuring a new request. Pass None for `now_s` if the node is not reading from the socket at the
-        moment."""
+        """Starts measuring how fast a new request arrives. Pass None for `now_s` if the node is not reading from the
+        socket at the moment.
+        """
         self._reading_since_s = now_s
         self._counted_s = self._uncounted_s = self._behind_s = 0.0
         self._checked_bytes = 0
@@ -147,8 +148,8 @@ class IdleWheel:
                 del self._buckets[bucket]
 
     def close_silent(self, connections: Iterable[WatchedConnection]) -> None:
-        """Closes each of `connections` that has had no activity for `STALLED_S`. Pass only connections that hold
-        request memory, and only while other connections are waiting for that memory.
+        """Closes each of `connections` that has had no activity for `STALLED_S`. Pass only connections that hold memory
+        for a request, and only while other connections are waiting for that memory.
 
         Call this method before `tick`, so that inactivity is measured only up to the previous tick. The node itself may
         have stalled since the previous tick, and that time must not count against the peer.

@@ -1,4 +1,4 @@
-"""The states of a connection's login. `login_steps.py` applies them to requests.
+"""The states of a connection's login. `login_steps.py` handles requests according to the state.
 
     TLS_HANDSHAKE ---> AUTHENTICATING ---> AUTHENTICATED or EXPIRING <---> REAUTHENTICATING
 

@@ -1,8 +1,9 @@
-"""The steps of a connection's login. The SASL handlers use these steps. So does the code for requests that arrive
-before the login is complete.
+"""The steps of a connection's login. They are used by the SASL handlers, and by the code that handles requests during a
+login.
 
 These are functions rather than methods of a login object. Such an object and its connection would refer to each other,
-and so stay in memory until a garbage collection. `login_state.py` has the states. Counterpart: SaslServerAuthenticator.
+and so stay in memory until a garbage collection. `login_state.py` defines the states of a login. Counterpart:
+SaslServerAuthenticator.
 """
 
 from __future__ import annotations

@@ -29,7 +29,7 @@ from broker.network.server.limits import FAST_BYTES_PER_S, SenderPace
 
 TURN_S: Final = 0.05
 SLOW_TURN_INTERVAL_S: Final = 5 * TURN_S
-"""How often a slow sender of a large request gets priority, so that fast senders cannot starve it.
+"""The interval at which a slow sender of a large request gets priority, so that fast senders cannot starve it.
 
 While request memory is full, the node reads only one large request at a time. A fast sender normally interrupts a slow
 one. Once per interval, a slow sender is not interrupted.
@@ -61,17 +61,19 @@ class LargeRequestReader(Protocol):
 class _Turn:
     reader: LargeRequestReader
     is_protected: bool
-    """Whether a fast sender is forbidden to interrupt this turn.
+    """Whether this turn is safe from interruption by fast senders. A turn is the permission to read beyond the memory
+    limit.
 
-    Normally a fast sender takes the turn from a slow sender at once. To keep slow senders from starving, one of their
-    turns is protected every `SLOW_TURN_INTERVAL_S`. The protection ends if the sender is still slow after `TURN_S`.
+    Normally a fast sender takes the turn from a slow sender at once. To keep slow senders from starving, a slow sender
+    gets a protected turn once per `SLOW_TURN_INTERVAL_S`. The protection ends if the sender is still slow after
+    `TURN_S`.
     """
     missing_bytes_min: int
     """The lowest value that `reader.missing_bytes` may reach before the node has to free memory.
 
     All readers together may exceed the memory limit by the maximum request size. Suppose that 30 MB of this allowance
-    are left, and that 50 MB of the request have not arrived yet. The value is then 20 MB. Below that value, the node
-    closes other connections that have read beyond the memory limit.
+    are left, and that 50 MB of the request have not arrived yet. The value is then 20 MB. If `reader.missing_bytes`
+    falls below that value, the node closes other connections that have read beyond the memory limit.
     """
     checked_missing_bytes: int
     is_received: bool = False
@@ -92,7 +94,8 @@ class OverflowQueue:
         """Each reader's `missing_bytes` before it began to read beyond the memory limit.
 
         Subtracting the current `missing_bytes` gives the number of bytes read beyond the limit. A reader is added when
-        it gets its first turn. `_find_slow_reader` also adds the slow readers that are still waiting for a turn.
+        it is first allowed to read beyond the limit. `_find_slow_reader` also adds the slow readers that are still
+        waiting for that permission.
         """
         self._slow_turn_due_s = 0.0
         self._timer: asyncio.TimerHandle | None = None
@@ -105,12 +108,12 @@ class OverflowQueue:
             self._pass_turn()
 
     def on_memory_free(self, free_bytes: float) -> None:
-        """Resumes reading on connections that were waiting for request memory. It resumes only as many as it takes for
+        """Resumes reading on connections that were waiting for request memory. It resumes just enough connections for
         their requests to fill `free_bytes`.
 
-        Resuming all of them would fill the memory with incomplete requests again. But the resumed connections may
-        receive no data, and leave the memory unused. In that case a timer resumes the remaining connections a little
-        later.
+        Resuming all waiting connections would fill the memory with incomplete requests again. But the resumed
+        connections may receive no data, and leave the memory unused. In that case a timer resumes the remaining
+        connections a little later.
         """
         self._is_memory_full, self._turn = False, None
         self._missing_at_first.clear()
@@ -142,7 +145,7 @@ class OverflowQueue:
         return reader not in self.waiting
 
     def on_received(self, reader: LargeRequestReader) -> None:
-        """Records that the reader's large request is complete, or will never be."""
+        """Records that the reader's large request has fully arrived, or will never be completed."""
         self.waiting.pop(reader, None)
         self._missing_at_first.pop(reader, None)
         if self._turn is not None and self._turn.reader is reader:
@@ -151,8 +154,8 @@ class OverflowQueue:
     def on_released(self, reader: LargeRequestReader) -> None:
         """Records that the memory of the reader's complete requests has been freed.
 
-        Only one reader at a time may read beyond the memory limit. If that is this reader and its large request is
-        complete, the permission passes to the next waiting reader.
+        Only one reader at a time may read beyond the memory limit. If `reader` has that permission and its large
+        request is complete, the permission passes to the next waiting reader.
         """
         if self._turn is not None and self._turn.reader is reader and self._turn.is_received:
             self._turn = None
@@ -193,9 +196,10 @@ class OverflowQueue:
     def _find_slow_reader(self) -> LargeRequestReader | None:
         """Chooses the next slow reader that may read beyond the memory limit. Returns None if none qualifies.
 
-        A slow reader is one whose client sends slowly. Slow readers share an allowance of extra memory, which is half
-        of the maximum request size. They get their shares in the order in which they began to wait. The first reader
-        always qualifies. A later reader qualifies only if enough of the allowance is left to finish its request.
+        A reader receives one connection's requests, and counts as slow if its client sends slowly. Slow readers share
+        an allowance of extra memory, which is half of the maximum request size. They get their shares in the order in
+        which they began to wait. The first reader always qualifies. A later reader qualifies only if enough of the
+        allowance is left to finish its request.
         """
         slow = [each for each in self.waiting if each.pace.is_slow]
         if not slow:

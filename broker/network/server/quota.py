@@ -7,8 +7,8 @@ Clients cannot lock out brokers. If brokers have a listener of their own, the no
 connection on that listener is admitted even if the node has reached `max.connections`. To make room, the node closes a
 connection on another listener.
 
-Counterpart: ConnectionQuotas, whose acceptors block while connections queue in the kernel. Here they are accepted and
-queued, so that disconnects are noticed and no listener blocks another.
+Counterpart: ConnectionQuotas, whose acceptors block while connections queue in the kernel. Barnabas accepts the
+connections and queues them itself, so that disconnects are noticed and no listener blocks another.
 """
 
 from __future__ import annotations
@@ -40,13 +40,13 @@ class ConnectionLimits(NamedTuple):
     max_connections: int = NO_LIMIT
     max_per_ip: int = NO_LIMIT
     per_ip_overrides: Mapping[str, int] = MappingProxyType({})
-    """The connection limits of individual IP addresses, keyed in the format of `address_of`."""
+    """The connection limits of individual IP addresses. Each key is an address in the form that `address_of`
+    returns."""
     max_creation_rate: int = NO_LIMIT
     of_listeners: Mapping[str, ListenerLimits] = MappingProxyType({})
     protected_listener: str | None = None
-    """The name of the inter-broker listener, if clients have other listeners. This listener is exempt from the
-    node-wide connection limits.
-    """
+    """The name of the inter-broker listener, which is exempt from the node-wide connection limits. None if the broker
+    has only one listener."""
     max_waiting: int = WAITING_MAX
 
 
@@ -84,7 +84,7 @@ class ConnectionQuota(Generic[G]):
 
     @property
     def room(self) -> int:
-        """The number of further connections that the server can take, either admitted or waiting for admission."""
+        """How many more connections the server can take, counting those that would have to wait for admission."""
         limits = self.limits
         return max(limits.max_connections - self.count, 0) + limits.max_waiting - self.waiting
 
@@ -192,8 +192,8 @@ class RateLimiter:
         self._next_s = 0.0
 
     def delay_s(self, rate: int, now_s: float) -> float:
-        """Reserves a time for the next event, and returns the delay until then. If the delay would exceed
-        `TURN_WAIT_MAX_S`, nothing is reserved and the result is infinity.
+        """Reserves a time slot for the next event, such as a new connection, and returns the delay until that slot. If
+        the delay would exceed `TURN_WAIT_MAX_S`, nothing is reserved and the result is infinity.
 
         `rate` is in events per second. A rate of 0 is treated as 1. That matches Kafka, which delays a connection by at
         most a second even if the configured rate is 0.

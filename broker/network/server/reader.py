@@ -4,7 +4,7 @@ and pauses reading from the socket when necessary.
 The input includes:
 
 - A frame that is still arriving.
-- Complete requests that have not started.
+- Fully received requests that are waiting to be handled.
 - Requests that handlers still hold.
 - Bytes inside the TLS layer.
 
@@ -62,9 +62,13 @@ class Reader:
         self._transport: asyncio.Transport | None = None
         self.pool = server.pools.choose(None, is_logged_in=is_logged_in)
         self.queued_bytes = 0
-        """The size of the complete requests that have not started yet, including their size prefixes."""
+        """The total size of the fully received requests that are waiting to be handled, including their size
+        prefixes.
+        """
         self.retained_bytes = 0
-        """The total size of the requests that have started, and that their handlers still keep in memory."""
+        """The total size of the requests that have been passed to handlers, and are still kept in memory by those
+        handlers.
+        """
         self.tls_bytes = 0
         self.charged_bytes = 0
         self.is_reading = True
@@ -105,8 +109,8 @@ class Reader:
     def buffer(self) -> memoryview:
         """Returns the buffer for the next read from the socket.
 
-        The buffer is small while request memory is full. In that state, any bytes that are read may have to stay in
-        memory for a while.
+        The buffer is small while request memory is full. That is because any bytes read at such a time may have to stay
+        in memory for a while.
         """
         receiver, pool = self._receiver, self.pool
         if pool.is_exhausted:
@@ -212,7 +216,7 @@ class Reader:
     def arrived_bytes(self) -> int:
         """How many bytes of the incomplete request have arrived.
 
-        Bytes of an incomplete TLS record count too, because a slow sender may need seconds for a single record.
+        Bytes of an incomplete TLS record count too, because a slow sender may need seconds for a single TLS record.
         """
         return self._receiver.partial_bytes + self.tls_bytes
 

@@ -5,8 +5,8 @@ share. Its content is valid for one callback only, so complete frames are copied
 
 If a read ends in the middle of a frame, that frame gets its own buffer, and later reads go directly into it. This
 buffer grows as data arrives, so a peer that announces 100 MB and sends nothing costs almost nothing. When memory is
-short, the caller can forbid growing the buffer in advance. Reads then go into the scratch buffer again, and are
-appended to the frame from there.
+short, the caller can forbid allocating space for bytes that have not arrived yet. Reads then go into the scratch buffer
+again, and are appended to the frame from there.
 
 A negative or excessive size is a DecodeError, reported after the preceding frames. Counterpart: NetworkReceive.
 """
@@ -34,8 +34,8 @@ _HTTP_RESPONSE = b"HTTP"
 
 
 def _other_protocol(size: int) -> str | None:
-    """Detects a peer that speaks TLS or HTTP instead of the Kafka protocol. This happens when one side uses the wrong
-    port.
+    """Detects a peer that speaks TLS or HTTP instead of the Kafka protocol. Such a mismatch means that one side uses
+    the wrong port.
 
     `size` is the peer's first four bytes, read as a frame size. Returns an error message, or None if these bytes look
     like neither TLS nor HTTP.
@@ -95,8 +95,8 @@ class Receiver:
 
     @property
     def announced_bytes(self) -> int:
-        """The full size of the incomplete frame, according to its size prefix. This is 0 until the frame's API key has
-        arrived."""
+        """The full size of the incomplete frame, according to its size prefix. The result is 0 until the frame's first
+        field, the API key, has arrived."""
         return self._size if self._frame is not None and self._filled >= _API_KEY_BYTES else 0
 
     @property
@@ -112,8 +112,8 @@ class Receiver:
 
         `spare_bytes_max` limits how much the frame's own buffer may grow for this read.
 
-        Set `sparing` while request memory is full. Whatever is read may have to stay in memory, so only a small part of
-        the scratch buffer is then offered.
+        Set `sparing` while request memory is full. The method then returns only a small part of the scratch buffer,
+        because every byte that is read may have to stay in memory.
         """
         frame = self._frame
         if frame is not None:

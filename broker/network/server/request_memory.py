@@ -1,10 +1,10 @@
-"""Limits the bytes of the requests that a node holds in memory (`queued.max.request.bytes`).
+"""Limits the total size of the requests that a node holds in memory (`queued.max.request.bytes`).
 
 Bytes count against the limit as they arrive. So a client that announces a large request and sends nothing delays
 nobody. While the memory is full:
 
-- One large request at a time is still read, and may exceed the limit (`overflow.py`). So half-received requests cannot
-  deadlock, and a request of any allowed size gets through.
+- One large request at a time is still read, and may exceed the limit (`overflow.py`). This way, half-received requests
+  cannot deadlock, and a request of any allowed size gets through.
 - A small request waits only for the earlier requests of its own connection.
 
 While at least half of the memory is free, a request's buffer may have room for bytes that have not arrived yet. That
@@ -28,8 +28,8 @@ SMALL_LOGIN_REQUEST_BYTES: Final = 16 * 1024
 LOGIN_MEMORY_BYTES: Final = 4 << 20
 DEFAULT_BYTES_MAX: Final = 1 << 30
 DEFAULT_SHARE: Final = 1 / 16
-"""The default limit of request memory, as a fraction of the machine's memory. It is small because validating and
-writing requests makes copies.
+"""The default limit of request memory, as a fraction of the machine's memory. The fraction is small, because a
+request's bytes are copied while the request is validated and written.
 """
 NODE_APIS: Final = frozenset(
     {
@@ -46,7 +46,7 @@ NODE_APIS: Final = frozenset(
         apis.BARNABAS_BACKUP,
     }
 )
-"""The APIs that brokers send to each other. Their requests have a separate pool of request memory.
+"""The APIs that brokers send to each other. Requests for these APIs have a separate pool of request memory.
 
 A Produce request holds memory while it waits for another broker's request, such as a follower's fetch. With a shared
 pool, Produce requests could fill the memory, and the fetch that they wait for would never be read.
@@ -102,8 +102,8 @@ class RequestMemory:
 
 
 class MemoryPools(NamedTuple):
-    """The separate pools of request memory for clients, other nodes and logins. A request waits only for memory in its
-    own pool.
+    """Three separate pools of request memory: for clients, for other nodes, and for connections that have not logged in
+    yet. A request waits only for memory in its own pool.
     """
 
     clients: RequestMemory

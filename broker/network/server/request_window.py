@@ -11,13 +11,13 @@ from __future__ import annotations
 from typing import Final
 
 WINDOW_BYTES_MIN: Final = 1536 * 1024
-"""The minimum for the adaptive limit on the bytes of a connection's unanswered requests. The minimum leaves room for
-two requests of the usual maximum size, so that one can arrive while the other is being synced."""
+"""The smallest value of a connection's window, which limits the total size of its unanswered requests. This value
+leaves room for two requests of the usual maximum size, so that one can arrive while the other is being synced."""
 WINDOW_BYTES_MAX: Final = 16 << 20
 QUICK_RESPONSE_S: Final = 0.1
 COUNTED_BYTES_MIN: Final = 16 * 1024
-"""Only requests of at least this size count towards a connection's limit on the bytes of unanswered requests. For
-smaller requests, the limit on the number of unanswered requests is enough.
+"""Only requests of at least this size count towards a connection's window, which limits the total size of its
+unanswered requests. For smaller requests, the limit on the number of unanswered requests is enough.
 """
 
 

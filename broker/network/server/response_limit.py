@@ -37,17 +37,17 @@ UNDERESTIMATE_MAX: Final = 3
 """The largest factor by which the node may underestimate a round-trip time.
 
 A measured round-trip time may include a delayed TCP acknowledgement, so the node subtracts `DELAYED_ACK_S` (40 ms). But
-if no acknowledgement was delayed, the link then seems too fast, and fetch responses become too large. The node
-therefore keeps at least a third of the measured time: 45 ms becomes 15 ms, not 5 ms. At worst, a response then takes
-three times the target time, `RESPONSE_S`.
+if no acknowledgement was delayed, the link then seems too fast, and fetch responses become too large. So the estimate
+is never below a third of the measured time: 45 ms becomes 15 ms, not 5 ms. At worst, a response then takes three times
+the target time, `RESPONSE_S`.
 """
 PAUSE_S: Final = 2.0
-"""How long a consumer must go without fetching to count as paused. The time for transferring its last response is not
-included.
+"""How long a consumer must go without fetching to count as paused. The time spent transferring the last response to the
+consumer does not count.
 
-If a paused consumer reconnects, it keeps its size limit for fetch responses. In contrast, an application that exits
-while it is fetching has not paused. After a restart it begins with the small initial limit, so that its first response
-arrives quickly.
+If a paused consumer reconnects, it keeps its size limit for fetch responses. But an application that exits while it is
+fetching does not count as paused. After a restart, that application begins with the small initial limit, so that its
+first response arrives quickly.
 """
 KEPT_S: Final = 3600.0
 PAUSED_CONSUMERS_MAX: Final = 1000
@@ -62,7 +62,8 @@ def _estimate_transfer_s(before: TcpInfo, after: TcpInfo) -> float:
 
     The estimate leaves out the receiver's pauses in reading. A pause fills the TCP receive window, and the kernel
     reports for how long the window was full. But a small window also fills up without a pause if the link has high
-    latency. Such a link delivers one window of bytes per round trip.
+    latency. Such a link delivers one window of bytes per round trip, and the time for these round trips does not count
+    as a pause.
 
     For example, with a round trip of 0.1 s, the link needs 1 s to deliver ten windows of bytes. If the window was full
     for 5 s, only 4 s count as a pause.
@@ -91,7 +92,7 @@ class ResponseLimit:
         self._has_delivered = False
         """Whether the consumer has fetched again after receiving a response of at least `BYTES_MIN`."""
         self.read_order: dict[object, int] = {}
-        """The order in which the next fetch reads its partitions, as a position for each partition. Used for consumers
+        """The order in which the next fetch reads its partitions, as a map from partition to rank. Used for consumers
         without a fetch session."""
 
     def update(self, info: TcpInfo, now_s: float) -> None:
@@ -114,8 +115,8 @@ class ResponseLimit:
         - The consumer had not fetched for `PAUSE_S` when the connection closed.
         - The last transfer was fast enough for this limit. Otherwise the client may have timed out because its link has
           become slower.
-        - The consumer has received a response of at least `BYTES_MIN` on this connection. Until then, an apparent pause
-          may really be a proxy that is still passing a response on over a slow link.
+        - The consumer has received a response of at least `BYTES_MIN` on this connection. Otherwise an apparent pause
+          may only mean that a proxy is still forwarding a response over a slow link.
         """
         size, transfer_s = info.acked_bytes - self._last.acked_bytes, _estimate_transfer_s(self._last, info)
         fits_link = transfer_s <= RESPONSE_S or size * RESPONSE_S / transfer_s >= self.max_bytes
@@ -130,8 +131,8 @@ class PausedConsumers:
 
     def __init__(self) -> None:
         self._limits: dict[Hashable, list[tuple[int, float]]] = {}
-        """For each consumer, its saved response size limits, each with the time when its connection closed. There can
-        be several, because the consumers on one machine often have the same client id."""
+        """Maps each consumer to a list of (response size limit, time when the connection closed). A list can have
+        several entries, because the consumers on one machine often have the same client id."""
         self._count = 0
 
     def on_closed(self, limit: ResponseLimit, info: TcpInfo | None, now_s: float) -> None:

@@ -1,7 +1,7 @@
 """Closes the connections whose SCRAM password or delegation token has been deleted or replaced.
 
-A metadata change triggers the closing, so requests need no extra check. This happens only with
-`barnabas.sasl.revocation.enable`. Apache Kafka keeps such connections open.
+Such connections are closed only if `barnabas.sasl.revocation.enable` is true. Apache Kafka keeps them open. A metadata
+change triggers the closing, so requests need no extra check.
 """
 
 from __future__ import annotations

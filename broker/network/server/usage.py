@@ -44,7 +44,8 @@ class UserCounts:
 class RequestSampler:
     """Measures the CPU time of a sample of a server's requests, by user.
 
-    Connections check `left_count` for each request, to see whether a sample is being taken.
+    `left_count` is the number of requests still to measure. Connections check it for each request, to see whether a
+    sample is being taken.
     """
 
     __slots__ = ("cpu_ns", "left_count")

@@ -1,13 +1,13 @@
 """Compares this broker's replicas with those of other brokers, and stores the differences that it has proven. Read
 `rules.py` first.
 
-    messages.py     the call between brokers
+    messages.py     the messages that brokers exchange to compare replicas
     rules.py        pure: which offsets may be compared, what counts as proof, and when a difference is gone
     search.py       pure: narrows ranges with different digests down to an offset
     responder.py    reads the local replicas, for this broker and for others
     exchange.py     runs searches with another broker, many in each call
     scrub_pass.py   compares the logs that a pass of the scrubber has read
-    differences.py  stores and rechecks each difference; once its records match, compares the rest of the log
+    differences.py  stores and rechecks each difference; once it is gone, compares the rest of the log
     service.py      answers other brokers, and compares followers that have rejoined their leader
 
 A *digest* is a checksum of the records in a range of offsets. The scrubber computes digests from the reads that it does

@@ -46,13 +46,11 @@ CHECKS_AT_ONCE: Final = 20
 to three batches on each replica.
 """
 SEARCH_BYTES: Final = 32 << 20
-"""One call of `search_some` compares about this many bytes of the logs with each other broker. It then saves its
-progress and returns.
-"""
+"""The approximate number of log bytes that one call of `search_some` compares, per remote broker. The call then saves
+its progress and returns."""
 REPORT_VALID_S: Final = 60.0
-"""How long another broker's report that replicas have different records stays valid. The brokers with those replicas
-repeat the report each time that they check the difference.
-"""
+"""How long a report stays valid after another broker has reported differing records. The brokers with the differing
+replicas repeat the report each time that they check the difference."""
 
 
 class _Report(NamedTuple):
@@ -77,8 +75,7 @@ class Differences:
         self._own_id = manager.fetchers.settings.broker_id
         self._suspects: dict[Replica, int] = {}
         """The suspected differences between replicas, which this broker has yet to confirm. Maps a local replica to the
-        offset at which another broker, or a repair, has seen differing records.
-        """
+        offset at which differing records were seen, either by another broker or during a repair."""
         self._reports: dict[Replica, _Report] = {}
         """Other brokers' reports of differing records, for offsets that this broker has only in tiered storage.
 
@@ -87,9 +84,9 @@ class Differences:
         reported records. So this broker treats its own replica as differing too.
         """
         self._checked_epochs: dict[str, int] = {}
-        """Maps a partition's name to its partition epoch at the last check of its stored difference."""
+        """Maps a partition's name to its partition epoch at the time when its stored difference was last checked."""
         self._searched_s: dict[str, float] = {}
-        """By partition name, when `search_some` last continued comparing that partition's replicas."""
+        """Maps a partition's name to the time when `search_some` last compared its replicas."""
         self._lock = asyncio.Lock()
         self._is_unsaved = False
 
@@ -108,7 +105,7 @@ class Differences:
         return None if known is None or known.is_ending else known.offset
 
     def list_known_or_suspected(self, name: TopicPartition, topic_id: Uuid) -> list[int]:
-        """Returns the offsets at which a log differs or may differ from other replicas.
+        """Returns the offsets at which this broker's replica differs or may differ from other replicas.
 
         When two replicas match again at the offset where they differed, their later records still have to be compared.
         Until that comparison ends, the list also includes the next offset to compare.
@@ -128,7 +125,7 @@ class Differences:
                 self._reports[replica] = _Report(offset, self._manager.clock.monotonic() + REPORT_VALID_S)
 
     def mark_removed_records(self, queries: Sequence[Query], results: Sequence[Result]) -> list[Result]:
-        """Returns a copy of `results` that marks the differing records which this broker has since removed.
+        """Returns a copy of `results`, with `RemovedRecord` for each differing record that this broker no longer has.
 
         `results` lists this broker's answers to `queries`, in the same order. An answer becomes `RemovedRecord` under
         two conditions:
@@ -145,7 +142,7 @@ class Differences:
         ]
 
     async def note_copy(self, topic_id: Uuid, partition: int) -> None:
-        """Records that this replica's log has been replaced with a copy of the leader's.
+        """Call this after the partition's local log has been replaced with a copy of the leader's log.
 
         If the old log was known to differ from another replica, this starts comparing the new log with all other
         replicas. The comparison begins at the differing offset. The difference is resolved only if that comparison
@@ -174,8 +171,8 @@ class Differences:
         For a limited number of the new differences, this method also reads the differing record from every replica.
         That shows which replicas agree with each other.
 
-        Only one difference is stored per partition. A stored difference is kept for as long as its records differ,
-        because it may involve a broker that is unreachable now.
+        Only one difference is stored per partition. A stored difference is kept for as long as the records at its
+        offset differ, because the difference may involve a broker that is unreachable now.
         """
         if not proofs:
             return
@@ -191,9 +188,7 @@ class Differences:
         await self._save()
 
     async def check_some(self) -> None:
-        """Checks a limited number of the known and suspected differences between replicas again. Call this
-        periodically.
-        """
+        """Rechecks a limited number of the known and suspected differences between replicas. Call this periodically."""
         now_s = self._manager.clock.monotonic()
         self._reports = {replica: each for replica, each in self._reports.items() if now_s < each.until_s}
         if not (self._stored or self._suspects or self._is_unsaved):
@@ -234,8 +229,8 @@ class Differences:
     def _is_replica_gone(self, known: Difference) -> bool:
         """Whether this broker has deleted its replica of the partition that `known` refers to.
 
-        `known` is a stored note that the partition's replicas have different records. A replica that is offline or not
-        loaded yet does not count as deleted.
+        `known` is a stored difference between the partition's replicas. A replica that is offline or not loaded yet
+        does not count as deleted.
         """
         manager, name = self._manager, TopicPartition(known.topic, known.partition)
         if manager.find(*name) is not None:
@@ -254,7 +249,7 @@ class Differences:
         return self._new(replica, first.offset, {self._own_id: first.own_hash, **others})
 
     async def _check(self, due: Mapping[Replica, Difference]) -> None:
-        """Checks whether replicas that had different records still have them.
+        """Checks whether replicas that were found to differ still differ.
 
         For each difference in `due`, this reads the record at the differing offset from all replicas. It then updates
         the stored hashes of those records.
@@ -377,8 +372,8 @@ def _find_rest(replica: Replica, ending: Difference, broker_id: int) -> range:
     The two replicas once had different records at some offset, and now match there. `ending` is the stored `Difference`
     for that offset. The difference is resolved only when the later records match too.
 
-    The range is empty if the comparison with that broker is complete. It is also empty if that broker was not yet a
-    replica when the comparison began.
+    The range is empty if the comparison with that broker is complete. It is also empty if that broker did not yet have
+    a replica when the comparison began.
     """
     if ending.search_end is None or broker_id not in ending.search_offsets:
         return range(0)

@@ -76,7 +76,8 @@ class Exchange:
         return results
 
     async def run(self, searches: Mapping[Replica, Search], pace: Pace) -> None:
-        """Runs each replica's search for a differing record until it is finished. `pace` limits the read rate."""
+        """Runs all `searches` to completion. Each looks for a differing record in one replica. `pace` limits the read
+        rate."""
         while True:
             reads = [(replica, each, read) for replica, each in searches.items() if (read := each.next_read)]
             if not reads:

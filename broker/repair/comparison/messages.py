@@ -1,8 +1,8 @@
 """The messages with which one broker asks another for digests and record hashes, in the private API (`backup_api.py`).
 
-Brokers of different releases exchange them during an upgrade. So new fields may only be added at the end, and need
-defaults. That also holds for the result types defined in `storage/damage/`, and the way their hashes are computed must
-never change.
+Brokers of different releases exchange them during an upgrade. So new fields may only be added at the end of a message,
+and need defaults. That also holds for the result types defined in `storage/damage/`, and the way their hashes are
+computed must never change.
 """
 
 from __future__ import annotations
@@ -23,13 +23,12 @@ _Offset: TypeAlias = Annotated[int, msgspec.Meta(ge=0, le=2**63 - 1)]
 
 class QueryKind(IntEnum):
     KEPT_DIGESTS = 0
-    """Asks for the digests of the log that the broker's last scrub computed. Answering needs no disk read."""
+    """Asks for the log's digests, as computed by the broker's last scrub. Answering needs no disk read."""
     DIGEST = 1
     RECORDS = 2
     DIFFERENT_RECORD = 3
     """Asks for the record at an offset where the caller has found that replicas differ. The query also prompts the
-    receiver to compare its own record at that offset with the other replicas.
-    """
+    receiver to compare its own record at that offset with the other replicas' records."""
 
 
 class Query(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -45,9 +44,9 @@ class Query(msgspec.Struct, frozen=True, array_like=True, gc=False):
 class CompareReplicas(msgspec.Struct, frozen=True, tag=True, omit_defaults=True):
     queries: Annotated[list[Query], msgspec.Meta(max_length=QUERIES_MAX)]
     max_age_s: float = 0.0
-    """The maximum age of the scrubber's digests that the caller accepts."""
+    """How old the scrubber's digests may be for the caller to accept them."""
     scrub_rate: int | None = None
-    """The rate in bytes per second of the caller's scrub, if a user requested that scrub. None for a scheduled scrub.
+    """The rate of the caller's scrub, in bytes per second, if a user requested that scrub. None for a scheduled scrub.
 
     One command may start scrubs on all brokers, with the same rate. If the receiver is running a scrub with this rate,
     it assumes that both scrubs come from the same command. The receiver then does not return digests from an earlier
@@ -75,21 +74,20 @@ TEMPORARY_OMISSIONS: Final = frozenset({Omission.UNREACHABLE, Omission.NOT_IN_SY
 class NotInSync(msgspec.Struct, frozen=True, array_like=True, tag="not in sync", gc=False):
     """The answer to a comparison query if the replica cannot be compared.
 
-    Either the replica does not exist, or it is in another leader epoch, or it might have to truncate its log to match
-    the leader's log. A read that overlaps with a truncation gets this answer too.
+    The replica does not exist, is in another leader epoch, or might have to truncate its log to match the leader's log.
+    A read that overlaps with a truncation gets this answer too.
     """
 
 
 class TryLater(msgspec.Struct, frozen=True, array_like=True, tag="later", gc=False):
-    """The answer to a comparison query that the caller should repeat later. Either the broker has read as many bytes as
-    one call allows, or a running scrub will soon have the requested digests.
-    """
+    """The answer that tells the caller to repeat its comparison query later. Either the broker has read as many bytes
+    as one call allows, or a running scrub will soon have the requested digests."""
 
 
 class Bounds(msgspec.Struct, frozen=True, array_like=True, tag="bounds", gc=False):
     """The range of offsets in which a replica can be compared with other replicas.
 
-    A broker returns this as the answer to a query that starts outside that range.
+    A broker answers with these bounds if a query starts outside them.
     """
 
     start_offset: int
@@ -98,9 +96,9 @@ class Bounds(msgspec.Struct, frozen=True, array_like=True, tag="bounds", gc=Fals
 
 
 class RemovedRecord(msgspec.Struct, frozen=True, array_like=True, tag="removed", gc=False):
-    """The answer to a comparison query for a record that retention or compaction has removed.
+    """The answer to a comparison query if retention or compaction has removed the requested record.
 
-    This answer is given only if the record was known to differ from another replica's.
+    This answer is given only if the record was known to differ from another replica's record.
     """
 
 

@@ -2,7 +2,7 @@
 
 This module also keeps the *digests* that the scrubber computed when it last read each log. A digest is a checksum of
 the records in an offset range. The digests are kept only in memory, and take about 8 bytes each. A stale digest can
-cause a needless read, but never a false report of a difference.
+make a broker read the records needlessly, but never makes it report a difference that does not exist.
 """
 
 from __future__ import annotations
@@ -31,14 +31,14 @@ from storage.damage.range_reader import RangeDigest, RangeRecords, read_digest, 
 from storage.log import Log
 
 RANGE_BYTES: Final = 4 << 20
-"""The size limit for reading the local log to answer one comparison query from another broker.
+"""Limits how many bytes of the local log are read to answer one comparison query from another broker.
 
-The asking broker has a limit four times as high for reading the same offsets from its own log. The same records may
-take more space there.
+The asking broker reads the same offsets from its own log. Its limit is four times as high, because the same records may
+take more space in that log.
 """
 CALL_BYTES: Final = 16 << 20
-"""The most bytes that a broker reads to answer one comparison call, which can hold many queries. The remaining queries
-are answered with `TryLater`.
+"""Limits how many bytes a broker reads to answer one comparison call. A call can hold many queries. Once the limit is
+reached, the remaining queries are answered with `TryLater`.
 """
 QUERY_COST_BYTES: Final = 16 << 10
 RECORD_COST_BYTES: Final = 1 << 10
@@ -68,8 +68,8 @@ class _DiskRead(NamedTuple):
 class RunningPass(NamedTuple):
     """A scrub that a user has requested and that is still running.
 
-    `rate` is its limit in bytes per second. `will_read(partition)` tells whether the scrub still has to read that
-    partition.
+    `rate` is the scrub's maximum read rate, in bytes per second. `will_read(partition)` tells whether the scrub still
+    has to read that partition.
     """
 
     rate: int
@@ -157,7 +157,7 @@ class Responder:
         return results
 
     def _check_unchanged(self, read: _DiskRead, result: Result, *, is_own: bool) -> Result:
-        """Returns `result`, which was just read from disk, if it is still valid.
+        """Returns the `result` of a finished disk read, unless the result has become invalid.
 
         An election, a truncation or a deletion during the read invalidates the result. This method then returns
         `NotInSync`, or the log's new `Bounds`.

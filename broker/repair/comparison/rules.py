@@ -15,7 +15,7 @@ class ReplicaFacts(NamedTuple):
     leader_epoch: int
     has_matched_leader: bool
     """Whether the replica is known not to have diverged. That is so if it is the leader, or if the current leader has
-    accepted its fetch without asking for more truncation.
+    accepted its fetch without asking the replica to truncate its log.
     """
     is_in_isr: bool
     high_watermark: int
@@ -45,7 +45,7 @@ def find_comparable_end(replica: ReplicaFacts, leader_epoch: int, committed_end:
     `committed_end` is the high watermark that the caller knows. It can be above the replica's own high watermark,
     because a follower learns the high watermark late.
 
-    The first case that applies gives the result:
+    The result comes from the first matching case:
 
     1. The replica is in another leader epoch: None.
     2. The replica is the leader, or has fetched from the leader without diverging: the higher of the two high
@@ -66,7 +66,7 @@ def find_comparable_end(replica: ReplicaFacts, leader_epoch: int, committed_end:
 def compare_digests(
     own: LogDigests, sizes: Sequence[int], other: LogDigests | None, offsets: range
 ) -> DigestComparison:
-    """Compares two replicas' digests over `offsets`, and returns what is equal, different or not comparable.
+    """Compares two replicas' digests over `offsets`, and reports which parts are equal, different or not comparable.
 
     Each replica has divided its log into offset ranges, with one digest per range. The replicas may have divided their
     logs at different offsets. So a part of the log can be compared only if both replicas have a range boundary at its
@@ -106,7 +106,7 @@ def find_proof(own: Sequence[RecordHash], other: Sequence[RecordHash]) -> Proof 
 def update_hashes(
     known: Mapping[int, int], replicas: Collection[int], offset: int, results: Mapping[int, Result]
 ) -> dict[int, int]:
-    """Updates the hash of each broker's record at `offset`, where the replicas are known to differ.
+    """Updates the hash of each broker's record at `offset`. The replicas are known to differ at that offset.
 
     `known` has the earlier hashes, and `results` has the brokers' new answers, both by broker id. Returns a copy of
     `known` with these changes:
@@ -131,14 +131,15 @@ def update_hashes(
 
 
 def mark_removed(result: Result, offset: int, own_difference: int | None) -> Result:
-    """Returns `RemovedRecord` if retention or compaction has removed a record that differed between replicas. Otherwise
-    returns `result` unchanged.
+    """Returns `RemovedRecord` if the record at `offset` differed between replicas, and retention or compaction has
+    since removed it. Otherwise returns `result` unchanged.
 
     `result` comes from reading this replica at `offset`. `own_difference` is the offset at which an earlier comparison
     found a differing record in this replica, or None.
 
     A missing record counts as removed only if `offset` equals `own_difference`. At any other offset, the replica may
-    never have had the record. For example, its log may be a fresh copy.
+    never have had the record. For example, its log may be a fresh copy. A record at or beyond the log end offset never
+    counts as removed.
     """
     is_truncated = isinstance(result, Bounds) and offset >= result.log_end_offset
     is_removed = offset == own_difference and _lacks_offset(result, offset) and not is_truncated
@@ -152,10 +153,10 @@ def _lacks_offset(result: Result, offset: int) -> bool:
 
 
 def is_difference(hashes: Mapping[int, int], own_id: int) -> bool:
-    """Whether this broker's record differs from that of another broker. `hashes` maps each broker id to the hash of its
-    record.
+    """Whether this broker's record differs from another broker's record. `hashes` maps each broker id to the hash of
+    its record.
 
-    If this broker is not in `hashes`, the result is False even if the other brokers disagree. This broker could not
-    recheck such a difference later.
+    If this broker is not in `hashes`, the result is False even if the other brokers disagree. Without a record of its
+    own, this broker would be unable to recheck the difference later.
     """
     return own_id in hashes and len(set(hashes.values())) > 1

@@ -43,7 +43,7 @@ from storage.log import Log
 from storage.readable_log import floor_of
 
 BATCH_BYTES: Final = 256 << 20
-"""How many bytes a scrub reads between comparisons with other brokers, so that a restart wastes little work."""
+"""How many bytes a scrub reads between comparisons with other brokers. This limits the work lost in a restart."""
 SMALL_END_BYTES: Final = 4 * RANGE_BYTES_MIN
 SMALL_END_SHARE: Final = 1 / 12
 START_SPREAD_S: Final = 2.0

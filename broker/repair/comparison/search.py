@@ -17,9 +17,8 @@ from storage.damage.range_reader import RangeDigest, RangeRecords, UnreadableRan
 
 SMALL_RANGE_BYTES: Final = 16 << 10
 MISMATCHES_MAX: Final = 512
-"""A comparison of two replicas gives up after this many digest mismatches, unless it has found a differing record.
-Replicas that were compacted differently have mismatches everywhere, and those mismatches prove nothing.
-"""
+"""The maximum number of digest mismatches while searching two replicas for a differing record. Beyond it, the search
+gives up. Replicas that were compacted differently have mismatches everywhere, and those mismatches prove nothing."""
 FIRST_STEP_BACK: Final = 64
 
 
@@ -46,9 +45,8 @@ class Search:
         self.omissions: set[Omission] = set()
         self.proof: Proof | None = None
         self._resume_offset: int | None = None
-        """The offset at which a later search must continue. None unless this search has stopped early, because of
-        `max_bytes` or a temporary failure.
-        """
+        """The offset at which a later search must continue. It is set only if `max_bytes` or a temporary failure has
+        stopped this search early."""
 
     @property
     def next_read(self) -> Read | None:
@@ -81,9 +79,9 @@ class Search:
     def take(self, own: Result, other: Result) -> None:
         """Advances the search for a record that differs between two replicas.
 
-        `own` and `other` are the results of `next_read` on this broker and on the other broker. Either read may have
-        stopped before the end of the requested range. The caller must ensure that `own` does not extend beyond the end
-        of `other`.
+        `own` and `other` are the results of executing `next_read` on this broker and on the other broker. Either read
+        may have stopped before the end of the requested range. The caller must ensure that `own` does not extend beyond
+        the end of `other`.
         """
         if isinstance(own, TryLater) or isinstance(other, TryLater):
             return

@@ -1,6 +1,7 @@
 """Runs the comparison of replicas.
 
-It answers other brokers' queries, compares followers that have rejoined their leader, and rechecks known differences.
+The service answers other brokers' queries, and rechecks known differences. When a follower has rejoined its leader, the
+service compares their logs.
 """
 
 from __future__ import annotations
@@ -52,7 +53,7 @@ class ComparisonService:
         self._retry_s = 0.0
 
     async def handle(self, request: bytes) -> bytes:
-        """Decodes another broker's comparison call, and returns the encoded results. Raises ApiError if it is
+        """Decodes another broker's comparison call, and returns the encoded results. Raises ApiError if the call is
         malformed.
         """
         try:
@@ -81,8 +82,8 @@ class ComparisonService:
         return PassComparison(self._manager, self.responder, self.differences, pace, requested_rate, interval_s)
 
     async def check_differences(self) -> None:
-        """Checks some of the known differences between replicas again, including those that a repair has noticed. Call
-        this periodically.
+        """Rechecks some of the known differences between replicas. Differences that were noticed during a repair count
+        too. Call this periodically.
         """
         for replica, offset in self._repairs.differences.items():
             self.differences.suspect(replica, offset)
@@ -116,8 +117,8 @@ class ComparisonService:
         self._retry_s = clock.monotonic() + delay_s
 
     def _choose_peer(self, replica: Replica) -> int | None:
-        """Chooses a broker for the comparison after a replica has rejoined its partition. Returns None if there is
-        none.
+        """Chooses the broker with which to compare a replica that has rejoined its leader. Returns None if there is no
+        suitable broker.
 
         Normally the leader is chosen. If this replica has become the leader, an in-sync follower is chosen.
         """
@@ -129,10 +130,10 @@ class ComparisonService:
         return state.leader_id if state.leader_id >= 0 else None
 
     async def _compare_last_batches(self, broker_id: int, replicas: Sequence[Replica]) -> bool:
-        """Checks that each of the local `replicas` agrees with the same partition on broker `broker_id`.
+        """Checks that each of the local `replicas` agrees with its partition's replica on broker `broker_id`.
 
         These replicas have recently rejoined their leader. Only one batch per replica is compared: the last batch that
-        it had before it rejoined. Returns False if some comparisons must be retried.
+        the replica had before rejoining. Returns False if some comparisons must be retried.
         """
         returned = self._manager.fetchers.returned_followers
         is_complete = True

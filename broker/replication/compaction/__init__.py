@@ -11,7 +11,7 @@ record, which is too much work for the event loop. So a child process does it (`
 The child process reads only sealed, synced segments below the last stable offset, and writes its output to new files.
 So if the child process dies, the log is intact and only the work of that pass is lost. The event loop swaps the new
 files into the log by renaming them. If the node crashes during the swap, its next start finishes or discards the swap.
-A pass is aborted if the log is truncated, moved, deleted or no longer compacted.
+A pass is aborted if the log is truncated, moved or deleted, or if compaction is turned off for it.
 
 Compaction keeps the data that readers rely on: the last batch of each known producer, and the last offset before the
 uncompacted segments. Tombstones and transaction markers are kept for `delete.retention.ms` after the first pass that

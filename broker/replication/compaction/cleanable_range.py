@@ -7,8 +7,8 @@ A compaction pass rewrites segments from the start of the log. It stops before t
 - a segment that has not been synced yet, because recovery may still truncate it;
 - a segment that is too young for min.compaction.lag.ms.
 
-The first dirty offset is where the uncompacted records begin. A pass is due if the uncompacted records are a large
-enough share (min.cleanable.dirty.ratio). It is also due if some of them have waited for longer than
+The first dirty offset is where the uncompacted records begin. A pass is due if the uncompacted records make up a large
+enough fraction of the log (min.cleanable.dirty.ratio). It is also due if some of them have waited for longer than
 max.compaction.lag.ms. The log cleaner also starts a pass when the tombstones of the compacted part have expired.
 Kafka's counterpart: LogCleanerManager.cleanableOffsets, LogToClean.
 """
@@ -94,5 +94,5 @@ def cleanable(log: LogSummary, now_ms: int) -> CleanableRange:
 
 
 def _floor(segments: Sequence[SegmentSummary], offset: int) -> int:
-    """Returns the index of the segment that may hold the offset."""
+    """Returns the index of the last segment that begins at or before `offset`, or 0 if there is none."""
     return max(bisect_right(segments, offset, key=_BASE_OFFSET) - 1, 0)

@@ -1,10 +1,10 @@
-"""One compaction pass over one log: sends the job to a compactor (a child process), and swaps each segment that the
-compactor has finished into the log.
+"""One compaction pass over one log: sends the job to a compactor (a child process), and swaps each compacted segment
+into the log as soon as it is ready.
 
 The event loop keeps owning the log. The compactor reads only sealed segments, and its output is not part of the log
 until it is swapped in (`storage/segment_replacement.py`). If the log is truncated, moved, deleted or no longer
-compacted meanwhile, the pass is aborted: nothing more is swapped in, and the first dirty offset stays, so the next pass
-starts over. Counterpart: LogCleaner.CleanerThread.cleanLog, and abortCleaning.
+compacted meanwhile, the pass is aborted: nothing more is swapped in, and the first dirty offset is unchanged, so the
+next pass starts over. Counterpart: LogCleaner.CleanerThread.cleanLog, and abortCleaning.
 """
 
 from __future__ import annotations
@@ -37,9 +37,9 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 ABORT_CHECK_S: Final = 1.0
-"""The interval between checks whether a running compaction pass is still needed."""
+"""How often a running compaction pass checks whether it is still needed."""
 RETRY_S: Final = 1.0
-"""The delay before retrying a step of a compaction pass that failed on a full disk."""
+"""How long a compaction pass waits before it retries a step that failed on a full disk."""
 
 
 class CleanerConfig(msgspec.Struct, frozen=True):
@@ -102,11 +102,10 @@ class CleanerPass:
         )
 
     async def run(self, cleaner_config: CleanerConfig, rate: Callable[[], float]) -> CompactionResult | None:
-        """Runs the compaction pass.
+        """Runs the compaction pass, and returns its result, or None if the pass was aborted.
 
-        `rate` returns the current I/O limit in bytes per second. Returns None if the pass was aborted. Raises
-        CompactionError, or StorageError if the disk has failed. After an abort or an error, the compactor has been
-        stopped.
+        `rate` gives the current I/O limit in bytes per second. Raises CompactionError, or StorageError if the disk has
+        failed. After an abort or an error, the compactor has been stopped.
         """
         result = None
         try:

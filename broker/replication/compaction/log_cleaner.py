@@ -1,4 +1,4 @@
-"""The log cleaner: decides which logs to compact, when, and with how many compactors.
+"""The log cleaner: decides which logs to compact, when, and how many at a time.
 
 Every log.cleaner.backoff.ms, and after each compaction pass, the cleaner inspects the logs. If a compactor (a child
 process) is free, the cleaner starts a pass on the log with the highest dirty ratio. The cleaner also deletes old
@@ -49,7 +49,7 @@ logger = logging.getLogger(__name__)
 
 FILTERED_AT_ONCE: Final = 512
 INSPECTED_AT_ONCE: Final = 64
-"""The number of logs that the log cleaner checks for due compaction in one executor call."""
+"""The number of logs that the log cleaner inspects in one executor call, to see whether they need compaction."""
 INSPECTION_TTL_MS: Final = 60_000
 """How long the result of inspecting a log is cached, if the log has min.compaction.lag.ms or max.compaction.lag.ms
 set.
@@ -68,8 +68,8 @@ with each failure."""
 MAP_BYTES_MAX: Final = 2**31 - 1
 """The maximum size of one compactor's map from keys to offsets, as in Kafka."""
 IO_BUFFER_BYTES_MIN: Final = 16 * 1024
-"""The minimum size of each I/O buffer, one for reading and one for writing. With less, every batch would need its own
-read.
+"""The minimum size of a compactor's read buffer and of its write buffer. With a smaller buffer, every batch would need
+its own read.
 """
 
 
@@ -81,7 +81,7 @@ class CleanerStats:
         self.dirty_ratio = 0.0
         """The highest dirty ratio of all compacted logs at the last inspection."""
         self.delay_ms = 0
-        """The longest time by which a log exceeded max.compaction.lag.ms at the last inspection."""
+        """How long the most overdue log had been waiting beyond max.compaction.lag.ms at the last inspection."""
         self._last: deque[CompactionStats] = deque()
         """The statistics of the last N compaction passes, where N is the number of passes that can run at the same
         time.
@@ -167,7 +167,7 @@ class _Inspection:
             and active.size > 0
             and active.time_waited_for_roll(now_ms, now_ms) > config.max_compaction_lag_ms
         )
-        """Whether the active segment must be rolled so that its records are compacted in time."""
+        """Whether the active segment must be rolled so that its records are compacted within max.compaction.lag.ms."""
         lags_ms = [INSPECTION_TTL_MS]
         lags_ms += [config.min_compaction_lag_ms // 10] if has_min_lag else []
         lags_ms += [config.max_compaction_lag_ms // 10] if has_max_lag else []
@@ -231,7 +231,7 @@ class LogCleaner:
         self._clock = manager.clock
         self.stats = CleanerStats(self._clock.wall_ms())
         self._found: dict[Replica, _Inspection] = {}
-        """For each compacted log, the result of the last check whether it needs compaction."""
+        """For each compacted log, the latest inspection, which says whether the log needs compaction."""
         self._passes: dict[Replica, CleanerPass] = {}
         self._tasks: set[asyncio.Task[None]] = set()
         self._failures: dict[Replica, _CleanerFailure] = {}
@@ -270,7 +270,9 @@ class LogCleaner:
             await self._idle.pop()[0].end()
 
     def reconfigure(self, layers: ConfigLayers) -> None:
-        """Applies changed settings. If the resource limits change, all passes restart, as in Kafka."""
+        """Applies changed settings. If the compactors' memory settings change, all running compaction passes restart,
+        as in Kafka.
+        """
         before, self._config = self._config, layers.effective
         if _cleaner_config(before) != _cleaner_config(self._config):
             for each in self._passes.values():
@@ -296,10 +298,10 @@ class LogCleaner:
 
     @property
     def dead_compactors(self) -> int:
-        """The number of current failures in which a compactor process died or could not start.
+        """The number of unresolved failures that a dead or unavailable compactor process has caused.
 
-        Each log counts once if the compactor died during the log's last pass. A failure to start a compactor adds 1 to
-        the total.
+        The count includes each log whose last compaction pass ended with a dead compactor. A failure to start a
+        compactor counts as one more.
         """
         failures = [*self._failures.values(), *([] if self._compactor_failure is None else [self._compactor_failure])]
         return sum(failure.has_ended_compactor for failure in failures)
@@ -354,8 +356,8 @@ class LogCleaner:
         return self._begin(dirtiest[1], dirtiest[2])
 
     def _can_remove_tombstones(self, replica: Replica, candidate: CleanableRange, now_ms: int) -> bool:
-        """Whether a compaction pass could now remove all the tombstones that earlier passes have kept. The tombstones
-        must have expired, and all replicas must be in sync.
+        """Whether a compaction pass could now remove all the tombstones that earlier passes have left in the log. The
+        tombstones must have expired, and all replicas must be in sync.
         """
         log = replica.log
         if not candidate.clean_bytes or candidate.end_offset < candidate.first_dirty_offset:
@@ -413,7 +415,8 @@ class LogCleaner:
     async def _prepare(self, replica: Replica, found: _Inspection) -> None:
         """Rolls the active segment if max.compaction.lag.ms requires it, and flushes rolled segments.
 
-        Only closed and synced segments can be compacted, so this lets a later pass compact more of the log.
+        A segment can be compacted only after it is rolled and flushed. So these steps let a later pass compact more of
+        the log.
         """
         if found.is_roll_due and not replica.is_stopped:
             try:
@@ -441,8 +444,8 @@ class LogCleaner:
     def _begin(self, replica: Replica, looked: _Inspection) -> bool:
         """Starts a compaction pass.
 
-        Returns False instead if another pass or a truncation has changed the log since the check that produced
-        `looked`.
+        Returns False instead if the inspection `looked` is outdated, for example after another pass or a truncation.
+        Also returns False if the log needs repair, or if another operation is working on its segments.
         """
         log, found = replica.log, looked.cleanable
         if not looked.is_still_there(log) or log.replacement is not None or log.segments_owner or log.needs_repair:
@@ -516,7 +519,9 @@ class LogCleaner:
         return self._config.log_cleaner_io_max_bytes_per_second / max(len(self._passes), 1)
 
     def _share_rate(self) -> None:
-        """Divides the I/O rate limit among the running compaction passes. Called when their number has changed."""
+        """Divides the I/O rate limit among the running compaction passes. Called when the number of passes has
+        changed.
+        """
         for each in self._passes.values():
             each.compactor.limit(self._rate)
 

@@ -4,7 +4,8 @@ Checkpoints are normally written periodically (`maintenance.py`). That is enough
 reconstruct after a crash. But recovery cannot reconstruct a log start offset that DeleteRecords has set, so that offset
 must be written at once.
 
-Each directory has one write in progress at a time. All requests that arrive meanwhile share the next write.
+Each directory has one write in progress at a time. If more writes are requested meanwhile, they are combined into one
+further write.
 """
 
 from __future__ import annotations
@@ -23,16 +24,16 @@ class CheckpointWriter:
         self._directories = directories
         self._run_in_order = run_in_order
         self._next: dict[str, Done | None] = {}
-        """The log directories whose checkpoints are being written. Each value is the future of the directory's next
-        write, or None if no further write has been requested.
+        """The log directories whose checkpoints are being written. If another write of a directory is queued, the value
+        is the future of that queued write. Otherwise the value is None.
         """
 
     def write(self, log_dir: str, logs: Iterable[Log] = ()) -> Done:
         """Writes the directory's checkpoint files, and returns a future.
 
-        When the future completes, the files normally have the current offsets of `logs`, and list no deleted log. But
-        the future also completes without an error if the directory is offline or full. If the directory was full, its
-        `is_checkpoint_due` is set, and the write has to be repeated.
+        When the future completes, the files normally contain the current offsets of `logs`, and no entries for deleted
+        logs. But the future also completes without an error if the directory is offline or full. If the directory was
+        full, its `is_checkpoint_due` is set, and the write has to be repeated.
         """
         for log in logs:
             self._directories.note(log)

@@ -5,7 +5,7 @@ A move has these steps, and none of them blocks the event loop:
 1. A *future* log is created in the target directory, with a name ending in -future.
 2. The records are copied to the future log while the partition stays in service.
 3. When the future log has almost caught up, appends pause briefly, and the remaining records are copied.
-4. The old log is renamed, and the rename is synced. The future log then gets the partition's name.
+4. The old log is renamed, and the rename is synced. The future log is then renamed to `<topic>-<partition>`.
 5. The old log is deleted.
 
 The future log is synced before it replaces the old log, so a move never reduces durability.
@@ -18,8 +18,8 @@ log.
 
 A quota limits the bytes copied per second (`throttles.py`).
 
-The move owns the future log until it replaces the old one. Counterpart: ReplicaAlterLogDirsManager and its thread,
-Partition.maybeReplaceCurrentWithFutureReplica, LogManager.
+The future log belongs to the move until the old log has been replaced. Counterpart: ReplicaAlterLogDirsManager and its
+thread, Partition.maybeReplaceCurrentWithFutureReplica, LogManager.
 """
 
 from __future__ import annotations
@@ -50,9 +50,10 @@ COPY_BYTES: Final = 1024 * 1024
 COPIES_PER_ROUND: Final = 16
 """The number of chunks that a directory move copies before it checks again whether the move has been cancelled."""
 LAST_BYTES_MAX: Final = 2 * 1024 * 1024
-"""The most bytes that a directory move copies while appends are paused. That takes a few milliseconds."""
+"""The maximum number of bytes that a directory move copies while appends are paused. Copying that much takes a few
+milliseconds."""
 PREFERRED_MAX: Final = 10_000
-"""The most partitions for which the broker remembers a preferred log directory.
+"""The maximum number of partitions for which the broker remembers a preferred log directory.
 
 A client may assign a partition to a log directory before this broker hosts the partition. The broker remembers the
 directory until it creates the log. Beyond this limit, it forgets the oldest assignments.
@@ -168,7 +169,8 @@ class DirectoryMoves:
             del self._preferred[next(iter(self._preferred))]
 
     def take_preferred(self, topic_partition: TopicPartition) -> str | None:
-        """Returns and forgets the log directory that was requested for a partition before it existed on this broker."""
+        """Returns and forgets the log directory that was requested for a partition before this broker hosted the
+        partition."""
         return self._preferred.pop(topic_partition, None)
 
     # Starting.
@@ -197,8 +199,8 @@ class DirectoryMoves:
         incomplete. So this method does nothing in two cases:
 
         - Any log directory is offline.
-        - None of this node's log directories has the id `assigned`. That id is the replica's directory according to the
-          metadata.
+        - This node has no log directory with the id `assigned`. That is the directory to which the metadata assigns the
+          replica.
 
         Returns the adopted log, or None if nothing was adopted. Raises StorageError if the future log cannot be
         renamed.
@@ -215,9 +217,8 @@ class DirectoryMoves:
         return future
 
     def drop_strays(self) -> None:
-        """Renames future logs (the copies made by directory moves) as stray, if their partitions are not assigned to
-        this broker.
-        """
+        """Marks a future log as stray if its partition is not assigned to this broker. A future log is the copy that a
+        directory move makes."""
         manager = self._manager
         for topic_partition, future in list(self._directories.future_logs.items()):
             if manager.find(*topic_partition) is None and manager.offline_topic_id(topic_partition) is None:
@@ -372,7 +373,8 @@ class DirectoryMoves:
         return finished
 
     def _replace(self, replica: Replica, future: Log, finished: asyncio.Future[bool]) -> None:
-        """Replaces the old log with the future log as soon as the old log's rename is durable."""
+        """Replaces the old log with the future log by renaming both. The future log is renamed only after the old log's
+        rename is durable."""
         directories, current, name = self._directories, replica.log, replica.topic_partition
         future.update_config(current.config)
         future.tiered_end_offset = current.tiered_end_offset
@@ -389,8 +391,8 @@ class DirectoryMoves:
         replica.replace_log(future)
 
     def _complete_replacement(self, replica: Replica, current: Log, future: Log, failure: Exception | None) -> bool:
-        """Completes a move by giving the future log the partition's name. Returns whether the future log has replaced
-        the old log, `current`.
+        """Completes a move by renaming the future log's folder to `<topic>-<partition>`. Returns whether the future log
+        has replaced the old log, `current`.
 
         The caller has already renamed the old log, and has tried to sync that rename to the disk. If the sync failed,
         `failure` is its error.

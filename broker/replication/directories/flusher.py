@@ -1,8 +1,8 @@
 """Flushes logs to disk off the event loop, in rounds for each log directory.
 
 A round takes all logs that are waiting for a flush, and hands them to the directory's thread at once. Requests that
-arrive meanwhile are covered by the next round (group commit). A log is in one round at a time. A slow directory delays
-only its own logs. A failed sync is never retried: the directory goes offline.
+arrive meanwhile are covered by the next round (group commit). A log is never in two rounds at once. A slow directory
+delays only its own logs. A failed sync is never retried: the directory goes offline.
 
 There are three special cases:
 
@@ -35,14 +35,14 @@ if TYPE_CHECKING:
 DISK_FULL_RETRY_S: Final = 1.0
 SYNC_THREADS: Final = 16
 THREAD_SHARE_S: Final = 0.002
-"""The seconds of work to give each thread when many logs are flushed together. For example, 40 logs whose syncs take
-0.2 ms each need 8 ms in total, and so are spread over 4 threads.
+"""The seconds of work to give each thread when many logs are flushed together. For example, 40 syncs of 0.2 ms are 8 ms
+of work, and so are spread over 4 threads.
 """
 SLOW_SYNC_S: Final = 0.001
-"""If a sync takes at least this long on average, flushes overlap: a group of flushes may start before the previous
-group has finished.
+"""If a sync takes at least this long on average, flushes overlap: a round of flushes may start before the previous
+round has finished.
 
-Overlapping makes the groups smaller, which costs CPU time. So it is only worthwhile if syncs are slow.
+Overlapping makes the rounds smaller, which costs CPU time. So it is only worthwhile if syncs are slow.
 """
 CATCHING_UP_AT_ONCE: Final = SYNC_THREADS
 
@@ -56,8 +56,8 @@ class _DirectoryQueue:
         self.path = path
         self.waiting: dict[Replica, int | None] = {}
         self.catching_up: dict[Replica, int | None] = {}
-        """The followers that are catching up and need a flush, each with the offset to sync up to (None for the log
-        end). They are flushed in small groups, separately from the other logs.
+        """The follower replicas that are catching up and need a flush, each with the offset to sync up to (None for the
+        log end). They are flushed in small rounds, separately from the other logs.
         """
         self.is_catch_up_running = False
         self.is_scheduled = False
@@ -176,7 +176,7 @@ class Flusher:
     def _start(
         self, lane: Executor, groups: list[list[_Flush]], queue: _DirectoryQueue | None
     ) -> asyncio.Future[list[_Result]]:
-        """Starts the flushes on the executor, with one thread for each group."""
+        """Starts the flushes on the executor, with one thread for each list in `groups`."""
         if queue is not None:
             queue.running_calls += 1
         synced_parents: set[str] = set()

@@ -1,6 +1,6 @@
 """Reports data in the log directories that the node neither serves nor deletes:
 
-- folders that are named like partitions, but belong to a user;
+- folders that are named like partitions, but are not the node's own;
 - stray logs;
 - segment files that an earlier copy of a log has left behind.
 

@@ -82,8 +82,8 @@ class LogMaintenance:
         jobs.start("expiry of producers", interval_ms / 1000, self.expire_producers)
 
     async def checkpoint_high_watermarks(self) -> None:
-        """Writes the high watermark checkpoint of each log directory, unless it is unchanged. This is also called when
-        the logs are closed.
+        """Writes the high watermark checkpoint of each log directory whose high watermarks have changed. This is also
+        called when the logs are closed.
         """
         marks: dict[str, dict[TopicPartition, int]] = {directory.path: {} for directory in self._directories.online}
         for part in slices(list(self._manager), SCAN_SLICE):
@@ -125,8 +125,8 @@ class LogMaintenance:
             await delete_old_segments(self._manager, plain)
 
     async def free_full_disks(self) -> None:
-        """While a disk is full, applies retention and removes the files of deleted segments without the usual
-        delays.
+        """If a disk is full, applies retention at once. On that disk, the files of deleted segments are also removed
+        without the usual delay.
         """
         if any(directory.space.is_low for directory in self._directories.online):
             await self.apply_retention()
@@ -139,7 +139,8 @@ class LogMaintenance:
             await asyncio.sleep(0)
 
     async def flush_largest(self) -> None:
-        """Syncs the logs with the most unsynced bytes, until each directory is within `UNSYNCED_BYTES_MAX`.
+        """Syncs the logs with the most unsynced bytes, until no log directory has more than `UNSYNCED_BYTES_MAX` of
+        unsynced data.
 
         Logs that were recovered after a crash get their first sync here too, whatever their size. The page cache may
         hold the only copy of the recovered data, and may evict that copy. The sync checks that the data has reached the
@@ -199,8 +200,8 @@ class LogMaintenance:
         await check_kept_folders(self._directories, self._manager.safeguards, self._executor.lane(REMOVAL_LANE))
 
     def _by_directory(self) -> Iterator[tuple[str, list[Replica]]]:
-        """Yields the running replicas in small groups, each with the log directory that its replicas share. Replicas
-        that are added during the iteration are left out.
+        """Yields the running replicas a few at a time, as (log directory, replicas in that directory). Replicas that
+        are added during the iteration are left out.
         """
         for some in slices(list(self._manager), SCAN_SLICE):
             for path, replicas in group_by(some, lambda replica: replica.log.log_dir).items():

@@ -1,11 +1,12 @@
 """Detects slow log directories, and moves their writes from the event loop to a thread.
 
-An append to the page cache normally takes microseconds, which is less than handing it to a thread. So appends run on
-the event loop. But during a sync, or on a hung disk, the same append takes milliseconds and stalls the whole loop.
-`SlowDirectories` detects such writes, and marks the directory as slow.
+An append to the page cache normally takes microseconds, which is less than it takes to hand the append to a thread. So
+appends run on the event loop. But during a sync, or on a hung disk, the same append takes milliseconds and stalls the
+whole loop. `SlowDirectories` detects such writes, and marks the directory as slow.
 
-While a directory is slow, its `DirectoryThread` performs all changes to its logs. The work of all partitions is handed
-to the thread together: everything that arrived in one loop iteration, or while the thread was busy.
+While a directory is slow, its `DirectoryThread` performs all changes to the directory's logs. The work of all
+partitions is handed to the thread together: everything that arrived in one loop iteration, or while the thread was
+busy.
 
 Kafka has no counterpart: its request threads block on the disk.
 """
@@ -73,7 +74,7 @@ class SlowDirectories:
         self._sampled_s = -math.inf
         self._waits: ThreadWaits | None = None
         self.suspects: dict[str, float] = {}
-        """The log directories in which one write has recently taken long. Each maps to a deadline. A second long write
+        """The log directories that have recently had one long write. Each maps to a deadline. A second long write
         before that deadline can mark the directory as slow.
         """
         self.slow: dict[str, float] = {}
@@ -81,7 +82,7 @@ class SlowDirectories:
     def time_write(self, log_dir: str, write: Callable[[], T]) -> T:
         """Runs a write on the event loop, and records how long it took.
 
-        All writes on the event loop use this, except on the fast paths, which measure the time themselves.
+        The fast paths time their own writes. All other writes on the event loop use this method.
         """
         before = self.before_write(log_dir)
         try:
@@ -136,7 +137,7 @@ def _is_until(until: dict[str, float], log_dir: str, now_s: float) -> bool:
 
 
 class WorkResult(NamedTuple):
-    """The return value or exception of work on a directory's thread."""
+    """The outcome of a function that ran on a log directory's thread: its return value or its exception."""
 
     value: Any
     error: Exception | None
@@ -148,7 +149,9 @@ class _Work(NamedTuple):
 
 
 class DirectoryThread:
-    """Runs work on the logs of one log directory off the event loop, in the order of submission."""
+    """A thread that works on the logs of one log directory, so that the event loop does not block. Work runs in the
+    order of submission.
+    """
 
     def __init__(
         self,

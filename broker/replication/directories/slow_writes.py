@@ -1,5 +1,5 @@
-"""Queues a replica's appends while its log directory is slow (slow_directories.py). The directory's thread writes them
-in order, a few at a time.
+"""Queues a replica's appends while its log directory is slow (slow_directories.py). A thread that belongs to this
+directory writes the queued batches in order, a few at a time.
 
 During a write, only that thread may change the log. The event loop can still read the log, but must postpone its own
 changes until the write has ended (`when_idle`). Other slow operations, such as truncation, also run on that thread with
@@ -64,7 +64,7 @@ class QueueOwner(Protocol):
 
 
 class WriteQueue:
-    """The queue of one replica's appends while its log directory is slow."""
+    """Queues one replica's appends while the replica's log directory is slow."""
 
     __slots__ = ("_deferred", "_directory_thread", "_has_grown", "_pending", "_replica", "is_writing")
 
@@ -107,8 +107,9 @@ class WriteQueue:
             work()
 
     def run(self, work: Callable[[], T], done: Callable[[T | Exception], None]) -> None:
-        """Runs the work on the directory's thread once no write is in progress, with exclusive use of the log. `done`
-        gets the result before anything else can use the log."""
+        """Runs `work` on the log directory's thread, once no write is in progress. `work` has exclusive use of the log.
+        `done` gets the result before anything else can use the log.
+        """
 
         def start() -> None:
             self.is_writing = True

@@ -1,4 +1,4 @@
-"""The fast path of `flusher.py`, for a flush that only needs to sync one file that is already open.
+"""The fast path of `flusher.py`. It handles a flush whose only work is to sync a single, already open file.
 
 Each log directory has its own threads, so a hung disk delays only its own logs.
 """
@@ -45,8 +45,8 @@ class SyncFastPath:
         self._pools: dict[DiskTimer, SyncPool[_Sync]] = {}
 
     def try_start(self, replica: Replica, job: FlushJob) -> bool:
-        """Starts the flush on the fast path if possible. Returns False, without any effect, if it needs the general
-        path.
+        """Starts the flush on the fast path if possible. Returns False, without any effect, if the flush needs the
+        general path in `flusher.py`.
         """
         parts = unwrap_timed_file(job.only_file()) if self._is_enabled else None
         if parts is None:

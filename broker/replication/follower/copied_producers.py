@@ -1,4 +1,4 @@
-"""Corrects a follower's producer state after it has copied old records, by comparing it with the leader's.
+"""After a follower has copied old records, corrects the follower's producer state by comparing it with the leader's.
 
 A follower builds its producer state from the batches that it copies. With old records, two things go wrong:
 
@@ -42,8 +42,8 @@ logger = logging.getLogger(__name__)
 PRODUCERS_PER_CHECK: Final = 50_000
 """The number of new producers after which a follower asks the leader again which producers are still active.
 
-This applies while the follower copies old records. Their producers may have expired long ago, and asking regularly
-limits the memory that expired producers use.
+This applies while the follower copies old records. The producers of these records may have expired long ago. Asking
+regularly limits the memory that expired producers use.
 """
 PARTITIONS_PER_REQUEST: Final = 100
 
@@ -51,7 +51,7 @@ _Result: TypeAlias = DescribeProducersResponse.PartitionResponse
 
 
 class CopiedProducers:
-    """Asks one leader which producers its partitions have, and corrects the followers' producer state accordingly. The
+    """Asks one leader broker for each partition's producers, and corrects this broker's producer state accordingly. The
     requests use a replica fetcher's connection.
     """
 
@@ -63,12 +63,13 @@ class CopiedProducers:
         self._progress = progress
         self._is_refused = False
         self.due: dict[Replica, int] = {}
-        """The replicas whose producers must be checked with the leader, each with the leader epoch of its last append.
+        """The replicas whose producers must be compared with the leader's. Each replica maps to the leader epoch in
+        which it last appended records.
         """
 
     def on_append(self, replica: Replica, first_offset: int, high_watermark: int, leader_epoch: int) -> None:
-        """Decides after a follower's append whether to compare the replica's producers with the leader's, and if so
-        adds the replica to `due`.
+        """Called after a follower's append. Adds the replica to `due` if its producers should be compared with the
+        leader's.
 
         `first_offset` is the log end offset before the append. `high_watermark` is the leader's high watermark.
         """

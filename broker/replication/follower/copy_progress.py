@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 @dataclass(slots=True)
 class CopyProgress:
-    """Tracks when a follower must next send DescribeProducers to the leader, for one log.
+    """Tracks when the follower of one log must next send DescribeProducers to the leader.
 
     The response tells the follower which producers are still active.
     """
@@ -17,8 +17,8 @@ class CopyProgress:
     such request is planned.
     """
     producer_count: int = 0
-    """The number of producers that the follower's log had when the follower last asked the leader about its
-    producers.
+    """The number of producers that the follower's log had when the follower last asked the leader which producers are
+    still active.
     """
     leader_epoch: int = -1
     """The leader epoch of the follower's last append."""

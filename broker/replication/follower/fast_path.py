@@ -1,4 +1,4 @@
-"""The follower's fast path: it appends a response and sends the next fetch in the socket's callback.
+"""The follower's fast path: the socket's callback itself appends the fetched records and sends the next fetch.
 
 The fast path runs while all partitions are in sync, and handles no errors. At the first unusual response, it hands
 control back to the fetcher's task, which processes the partitions that were not yet appended. A fetch acknowledges all
@@ -22,12 +22,12 @@ from protocol.messages.fetch import FetchRequest, FetchResponse
 RUN_S: Final = 0.5
 """The time limit for one run of the fast path.
 
-After this time, the next response ends the run, and goes to the replica fetcher's asyncio task. The task can then
-refresh the leader's address, the broker epoch and the fetch's maximum wait.
+After this time, the fast path stops at the next response, and passes that response to the replica fetcher's asyncio
+task. The task can then refresh the leader's address, the broker epoch and the fetch's maximum wait.
 """
 CALLBACK_S: Final = 0.005
-"""The longest time spent on appending a response in the socket's callback. The fetcher's task appends the rest, in time
-slices.
+"""The time limit for appending the records of a Fetch response in the socket's callback. The fetcher's task appends the
+remaining partitions, pausing regularly so that other tasks can run.
 """
 SYNC_WAIT_MS: Final = 100
 """How long the fast path waits for the follower's appends to be synced. After that, the fast path ends, and the replica
@@ -50,7 +50,7 @@ class FastFetchLoop:
         self._slow = slow
         self._quota = quota
         self._sync_deadlines: Deadlines = {}
-        """Holds the timeout of the fast path's wait for a sync. The dictionary comes from `Timeouts.add`.
+        """The dictionary from `Timeouts.add` that limits how long the fast path waits for a sync.
 
         While the fast path is waiting, the dictionary has `self` as a key. Removing that key cancels the timeout.
         """
@@ -146,7 +146,7 @@ class FastFetchLoop:
         return True
 
     def on_changed(self) -> None:
-        """Call this when a partition has changed in any way other than its fetch offset.
+        """Call this when anything about a followed partition has changed, except for its fetch offset.
 
         The fast path can update only offsets in its next request. So if it is waiting for a sync before sending that
         request, it stops and hands control back to the fetcher's task.

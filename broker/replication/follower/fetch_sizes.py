@@ -1,4 +1,4 @@
-"""Decides how many bytes of one partition a follower asks for in a fetch. Pure.
+"""Decides how many bytes of one partition a follower asks for in a fetch. Does no I/O.
 
 A follower that is far behind sends one fetch per round trip. So it needs large fetches to catch up with a distant
 leader. But large fetches mean large writes, which delay other syncs on the same disk, and producers wait for those
@@ -24,8 +24,7 @@ class FetchSizes:
         self._is_throttled = is_throttled
 
     def first_bytes(self, partitions: int) -> int:
-        """Returns how many bytes to request in the first fetch of a replica outside the ISR, when its lag is still
-        unknown.
+        """Returns how many bytes a replica outside the ISR requests in its first fetch, when its lag is still unknown.
 
         `partitions` is the number of replicas that are about to make such a first fetch. They share a small number of
         bytes, because a large response would delay the in-sync partitions that producers wait for.

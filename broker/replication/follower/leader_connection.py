@@ -44,8 +44,8 @@ class LeaderConnection(Protocol):
     """A replica fetcher's connection to a leader, such as `network.peer.Peer`. The connection is opened on demand."""
 
     async def send(self, request: Message, *, timeout_s: float | None = None) -> Message:
-        """Sends the request and returns the response. Raises OSError if none arrives. The timeout applies to periods
-        without incoming data, not to the whole transfer.
+        """Sends the request and returns the response. Raises OSError if no response arrives. The timeout applies to
+        periods without incoming data, not to the whole transfer.
         """
         ...
 
@@ -57,7 +57,7 @@ class LeaderConnection(Protocol):
 
 
 Connect = Callable[[Endpoint, str], LeaderConnection]
-"""Creates a connection to another broker's listener, with the given client id."""
+"""Creates a connection to another broker. The arguments are the broker's endpoint and the client id to use."""
 EndpointOf = Callable[[int], Endpoint | None]
 """Returns a broker's endpoint from the metadata."""
 

@@ -7,8 +7,8 @@ metadata each time, so a leader that returns at another address is found.
 A fetch may wait at the leader for half a second. If an election adds partitions to this fetcher meanwhile, they should
 be fetched at once, because producers may be waiting for them. The fetcher has two ways to reduce the delay:
 
-- It sends an empty fetch behind the waiting fetch. A Barnabas leader then answers both immediately. An Apache Kafka
-  leader does not.
+- It sends an empty fetch on the same connection as the waiting fetch. A Barnabas leader then answers both immediately.
+  An Apache Kafka leader does not.
 - It uses a short maximum wait right after partitions were added, because more tend to follow. The maximum wait grows
   again while no partitions are added.
 
@@ -65,8 +65,8 @@ WAIT_GROWTH: Final = 0.1
 """How fast the `max_wait_ms` of fetches grows after partitions were added to the fetcher.
 
 When partitions are added, more partitions often follow soon. A fetch that is waiting at the leader would delay them. So
-the wait starts short: it is this fraction of the time since partitions were last added. For example, the wait is 200 ms
-after two seconds.
+`max_wait_ms` starts small: it is this fraction of the time since partitions were last added. For example, it is 200 ms
+if the last addition was two seconds ago.
 """
 REMOTE_LOOKUPS_MAX: Final = 8
 SYNC_WAIT_S: Final = 1.0
@@ -308,8 +308,9 @@ class ReplicaFetcher:
     def _wait_ms(self, now_s: float) -> int:
         """Returns `max_wait_ms` for the fetch request that has just been built.
 
-        The result is 0 if some partition changes did not get into this request. A second request must then tell the
-        leader about them at once. If a partition is backing off after an error, the wait ends in time for its retry.
+        The result is 0 if this request leaves out some changes, such as a new partition or fetch offset. A second
+        request must then send these changes at once. If a partition is backing off after an error, the wait ends in
+        time for its retry.
         """
         if self.machine.has_news:
             return 0
@@ -323,7 +324,7 @@ class ReplicaFetcher:
         """Looks up the leader's log start and end offsets for the partitions whose fetch offset was out of range.
 
         This takes two requests: first for the end offsets, and then for the start offsets. The leader's offsets can
-        grow between the requests. Keep this order, so that the start offsets are the more recent values.
+        grow between the requests. Keep this order, so that the start offsets are more up to date than the end offsets.
         """
         ends = await self._offsets(states, LATEST)
         starts = await self._offsets(states, EARLIEST)
@@ -395,8 +396,9 @@ class ReplicaFetcher:
     # Handling responses.
 
     async def _take(self, response: FetchResponse, *, is_full: bool) -> None:
-        """Handles the leader's response. `is_full` means that the request listed all partitions, as it does for a new
-        session."""
+        """Handles the leader's response. `is_full` means that the request listed all partitions, like the first request
+        of a fetch session.
+        """
         code, partitions = self.machine.on_response(response)
         if code != ErrorCode.NONE:
             if is_full:
@@ -482,7 +484,7 @@ class ReplicaFetcher:
             self._copied_producers.on_append(replica, first_offset, data.high_watermark, state.leader_epoch)
 
     async def _append_records(self, state: FetchState, records: Any) -> bool:
-        """Appends the fetched records. Returns False if none could be used."""
+        """Appends the fetched records. Returns False if nothing was appended."""
         replica, now_ms = _replica(state), self._clock.wall_ms()
         try:
             return await _size_of(replica.append_as_follower(records, state.leader_epoch, now_ms)) > 0

@@ -1,9 +1,9 @@
 """Makes a follower's log start offset durable before it is reported to the leader.
 
 DeleteRecords completes once all replicas have reported the new log start offset. If a follower then crashed and forgot
-the offset, the deleted records would reappear. So if the new offset is inside a segment, the follower first writes it
-to the checkpoint file. Until that is done, the follower reports the old offset. The leader likewise checkpoints its own
-offset before it responds to DeleteRecords.
+the offset, the deleted records would reappear. So if the new offset is in the middle of a segment, the follower first
+writes it to the checkpoint file. Until that is done, the follower reports the old offset. The leader likewise
+checkpoints its own offset before it responds to DeleteRecords.
 
 Apache Kafka's followers report immediately and checkpoint within a minute
 (log.flush.start.offset.checkpoint.interval.ms).
@@ -43,8 +43,8 @@ class FollowerStartOffsets:
     def moved(self, replica: Replica, before: int) -> None:
         """Called when a follower's log start offset has advanced from `before`.
 
-        If the new offset is inside a segment, this writes it to the checkpoint file. Until the write is done, the
-        follower keeps reporting `before` to its leader.
+        If the new offset is in the middle of a segment, this method writes the offset to the checkpoint file. Until the
+        write is done, the follower keeps reporting `before` to its leader.
         """
         if replica.log.log_start_offset > replica.log.segments[0].base_offset:
             self._reported.setdefault(replica, before)

@@ -1,6 +1,6 @@
 """The follower's state machine for each partition that it fetches from one leader.
 
-    FETCHING        fetches from the log end offset; a request lists the partition only if it has changed
+    FETCHING        fetches from the log end offset; requests omit the partition while its state is unchanged
     OUT_OF_RANGE    the leader lacks that offset, so its log start and end offsets must be looked up
     MOVED           the leader has that offset in remote storage only, so the remote end offset must be looked up
     TRUNCATING      records that the leader lacks must be truncated (`cut`), then fetching resumes
@@ -12,7 +12,7 @@ fetch (`next_fetch`), executes them, and reports the results. A response applies
 changed since the request.
 
 Pauses: after an error, a partition backs off exponentially. The first pause is short, because most errors only mean
-that one broker has newer metadata. An out-of-sync partition also pauses while replication is throttled.
+that one broker has newer metadata. A partition whose replica is out of sync also pauses while replication is throttled.
 
 Truncation (KIP-101, KIP-279): each fetch carries the epoch of the last record. If the logs have diverged, the leader
 returns the last epoch and offset that they can have in common. The follower truncates accordingly and fetches again
@@ -64,10 +64,10 @@ from storage.log_config import LogConfig
 FIRST_BACKOFF_S: Final = 0.02
 NO_EPOCH: Final = -1
 NAMED_AT_ONCE: Final = 80
-"""The most partitions that one fetch request adds to a fetch session.
+"""The maximum number of partitions that one fetch request adds to a fetch session.
 
-After a failover, adding thousands at once would block both brokers for a long time. So new partitions are spread over
-consecutive requests.
+After a failover, adding thousands at once would block the leader and the follower for a long time. So new partitions
+are spread over consecutive requests.
 
 The limit does not apply to partitions that are already in the session. Their new fetch offsets are always sent at once,
 for two reasons. A new fetch offset acknowledges records, and producers wait for that acknowledgement. Also, a leader
@@ -77,7 +77,7 @@ CATCHING_UP_SHARE: Final = 0.25
 """The fraction of `NAMED_AT_ONCE` that is reserved for replicas that are catching up.
 
 One fetch adds at most `NAMED_AT_ONCE` partitions to the fetch session, and in-sync replicas have priority. Without a
-reserved share, the in-sync replicas could starve the others.
+reserved share, the in-sync replicas could starve those that are catching up.
 """
 
 FetchKey = tuple[Uuid, int]
@@ -113,7 +113,8 @@ class FollowerSession:
         self._id = NO_SESSION
         self._epoch = INITIAL_EPOCH
         self.is_refused = False
-        """Whether the leader's session cache was full at the last request."""
+        """Whether the leader's last successful response granted no fetch session, because its session cache was
+        full."""
         self.asked: dict[FetchKey, PartitionRequest] = {}
         """The partitions in the fetch session, each with the parameters last sent to the leader."""
 
@@ -273,14 +274,13 @@ class FetchPhase(Enum):
 
 
 class Truncation(NamedTuple):
-    """A truncation of the log to `offset`. With `is_whole` the log is emptied and restarts at `offset`."""
+    """A truncation of the log to `offset`. With `is_whole`, the log is emptied, and then ends at `offset`."""
 
     offset: int
     is_whole: bool = False
     remote: RemotePrefix | None = None
-    """If the log is emptied and restarts at `offset`, this describes the earlier records that are in remote storage.
-    None if there are no such records.
-    """
+    """If the log is emptied (`is_whole`), this describes the records below `offset` that are in remote storage. None if
+    there are no such records."""
 
 
 class FetchState:
@@ -462,7 +462,7 @@ class FetcherStateMachine:
     # Which partitions.
 
     def add(self, replica: Follower, leader_epoch: int, *, is_in_sync: bool = False) -> bool:
-        """Starts fetching the replica. Returns False if it is already being fetched in this leader epoch.
+        """Starts fetching records for the replica. Returns False if fetching has already started in this leader epoch.
 
         If `is_in_sync` is set, no throttle delays the first fetch, because producers are waiting for the replica.
         """
@@ -495,7 +495,7 @@ class FetcherStateMachine:
         self._touch(state)
 
     def misplaced(self) -> list[FetchState]:
-        """Returns the partitions that must move to the other connection to their leader. There is one connection for
+        """Returns the partitions that must switch connections. A follower has two connections to a leader: one for
         replicas that are catching up, and one for replicas that are in sync.
 
         Move these partitions only between two requests, or the leader could get an older offset after a newer one.
@@ -539,7 +539,7 @@ class FetcherStateMachine:
 
     @property
     def unsynced(self) -> list[FetchState]:
-        """The partitions whose last records have to be on disk before they are fetched again."""
+        """The partitions that cannot be fetched again until their last records are synced to disk."""
         return [self._states[key] for key in self._unsynced]
 
     def is_unsynced(self, key: FetchKey) -> bool:
@@ -557,8 +557,8 @@ class FetcherStateMachine:
         cases:
 
         - An awaited partition needs a sync.
-        - Some partition needs a sync, and none of this fetcher's partitions is awaited. Waiting then delays no
-          producer.
+        - Some partition needs a sync, and none of this fetcher's partitions is awaited. In this case, the wait delays
+          no producer.
         """
         if not self._unsynced:
             return False
@@ -568,7 +568,8 @@ class FetcherStateMachine:
         )
 
     def synced(self, key: FetchKey) -> bool:
-        """Records that a sync of the partition has finished. Returns whether the partition can now be fetched again."""
+        """Records that the partition's log has been synced to disk. Returns whether the partition can now be fetched
+        again."""
         state = self._states.get(key)
         if state is None or key not in self._unsynced or not state.is_synced:
             return False
@@ -635,9 +636,8 @@ class FetcherStateMachine:
             self._changed[key] = None
 
     def _hold_back(self, now_s: float) -> None:
-        """Pauses the throttled partitions until the replication quota allows more bytes. Meanwhile, they are removed
-        from the fetch session.
-        """
+        """Pauses the throttled partitions until the replication quota allows more bytes. The partitions leave the fetch
+        session during the pause."""
         if self._throttle is None or not self._lagging:
             return
         wait_s = self._throttle.wait_s
@@ -848,8 +848,8 @@ class FetcherStateMachine:
             self._lagging.pop(state.key, None)
 
     def overlapped(self, state: FetchState, first_offset: int) -> None:
-        """Schedules a truncation to `first_offset`. Call this when the leader has sent a batch that begins there,
-        before this log's end.
+        """Schedules a truncation to `first_offset`. Call this when the leader has sent a batch that overlaps this log's
+        end. `first_offset` is the batch's base offset.
 
         For example, this log ends at offset 105, and the leader's batch has the offsets 100 to 109. The log is
         truncated to 100, so that the whole batch can be appended. A log can end inside a batch after a deletion of
@@ -889,8 +889,9 @@ class FetcherStateMachine:
     def found_remote(self, state: FetchState, remote: RemotePrefix | None, now_s: float) -> None:
         """Applies the result of looking up which of the partition's records are in remote storage.
 
-        `remote` describes those records. The follower's log will be emptied, and will restart after them. If `remote`
-        is None, the partition backs off and then fetches again, to learn what has changed at the leader.
+        `remote` describes those records. The follower's log will be emptied, and will continue right after the remote
+        records. If `remote` is None, the partition backs off and then fetches again, to learn what has changed at the
+        leader.
         """
         if not self.is_current(state) or state.phase is not FetchPhase.MOVED:
             return
@@ -911,9 +912,8 @@ class FetcherStateMachine:
                 self.pause(state, now_s)
 
     def mark_outdated(self, state: FetchState, high_watermark: int) -> None:
-        """Stops fetching a log that has missed tombstones which the leader has since removed. Such a log must be copied
-        again from scratch.
-        """
+        """Stops fetching a partition, because the leader has removed tombstones that this replica never got. The log
+        must be copied again from scratch."""
         state.phase = FetchPhase.OUTDATED
         self._set_lag(state, high_watermark)
         self._touch(state)

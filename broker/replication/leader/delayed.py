@@ -1,10 +1,11 @@
-"""The purgatory: produce requests that wait for replicas or a sync, and fetches that wait for data. These requests are
-woken by events, and never polled.
+"""The purgatory holds Produce requests that wait for replicas or a disk sync, and fetches that wait for data. These
+requests are woken by events, and never polled.
 
 A produce waits at each of its partitions for an offset: the high watermark (acks=all) or the synced offset. Requests
-arrive in offset order, so each partition keeps them in a queue, and completes those at the front when its offset
-advances. DeleteRecords waits in the same way for the low watermark, but its requests need not arrive in offset order. A
-fetch waits on all its partitions at once, and rechecks a partition when that partition gets new data.
+arrive in offset order, so each partition keeps them in a queue. When the partition's offset advances, the requests at
+the front of the queue are completed. DeleteRecords waits in the same way for the low watermark, but its requests need
+not arrive in offset order. A fetch waits on all its partitions at once, and rechecks a partition when that partition
+gets new data.
 
 On timeout, a produce gets REQUEST_TIMED_OUT for its remaining partitions, and a fetch returns the available data.
 Counterpart: DelayedProduce, DelayedDeleteRecords, DelayedFetch, DelayedOperationPurgatory.
@@ -35,7 +36,7 @@ OnOutcome = Callable[[ErrorCode], None]
 
 
 class OffsetWait:
-    """The base class for requests that wait for several partitions to reach an offset each. Subclasses implement the
+    """The base class for requests that wait for each of their partitions to reach an offset. Subclasses implement the
     timeout and the result.
     """
 
@@ -65,15 +66,15 @@ class OffsetWait:
     def _on_finished(self) -> None:
         """Called once all of the request's partitions have their results.
 
-        The call is synchronous. The partition that delivered the last result may still be in the middle of updating its
-        state.
+        The partition that delivers the last result makes this call synchronously, and may be in the middle of updating
+        its own state.
         """
         raise NotImplementedError
 
 
 class DelayedProduce(OffsetWait):
-    """A request that waits for an offset in each of its partitions. `future` completes when all have a result, or on
-    timeout.
+    """A request that waits for each of its partitions to reach an offset. `future` completes when every partition has a
+    result, or on timeout.
     """
 
     __slots__ = ("_timer", "future")
@@ -97,8 +98,8 @@ class OffsetWaiter(msgspec.Struct, eq=False):
 
 
 _NO_WAITERS: Final[deque[OffsetWaiter]] = deque()
-"""A queue that always stays empty, shared by all partitions without waiting requests. Most partitions never have any,
-and a deque takes half a kilobyte.
+"""A queue that always stays empty, shared by all partitions without waiting requests. Sharing saves memory: a deque
+takes half a kilobyte, and most partitions never have a waiting request.
 """
 
 
@@ -145,8 +146,8 @@ class WatchedReplica(Protocol):
 
 
 class DelayedFetch(Deferred[Any]):
-    """A fetch that waits for data. The wait ends when its partitions together have `min_bytes` to read, on timeout, or
-    when the state of one of the partitions changes. The purgatory then completes the fetch, exactly once.
+    """A fetch that waits for data. The wait ends when a total of `min_bytes` can be read from its partitions, on
+    timeout, or when the state of one of the partitions changes. The purgatory then completes the fetch, exactly once.
     """
 
     __slots__ = ("_deadlines", "_probe", "_purgatory", "_read", "is_waiting", "missing_bytes", "watched")
@@ -221,7 +222,8 @@ _FUTURES: Final = (asyncio.Future, Deferred)
 
 
 def expire_fetches(awaited: Iterable[object]) -> None:
-    """Ends the wait of every fetch that is pending on a connection. `awaited` is `Connection.awaited`.
+    """Ends the wait of every fetch that is pending on a connection. `awaited` has the futures that the connection's
+    responses are waiting for.
 
     Call this when a later request on the connection must be answered at once. Responses are sent in order, so that
     request's response would otherwise be held up by the waiting fetch.

@@ -1,7 +1,7 @@
-"""The first step in handling an incremental fetch, on both the fast and the general path.
+"""The first step in handling any incremental fetch, whether or not the fetch takes the fast path.
 
-This step records the fetch offsets of an in-sync follower. It also marks the partitions that have nothing to read as
-idle, so that fetches skip them (`session_state.py`). A partition that has records to read or an error is left to the
+This step records the fetch offsets of an in-sync follower. If a partition has nothing to read, the step marks it as
+idle, so that fetches skip it (`session_state.py`). If a partition has an error or unread records, it is left to the
 next step, `fetch_reader.py`.
 """
 
@@ -16,16 +16,16 @@ from broker.replication.partition import DISK_FULL_MAX_BYTES, NO_EPOCH, UNKNOWN_
 from broker.replication.replica import Replica
 
 TAKEN_AT_ONCE: Final = 1000
-"""The most partitions that `take_positions` handles per fetch request, so that no request blocks the event loop. If a
-new fetch session has more partitions, the following requests handle the rest.
+"""The maximum number of partitions that `take_positions` handles per fetch request, so that no request blocks the event
+loop. If a new fetch session has more partitions, the following requests handle the rest.
 """
 
 
 def take_positions(
     host: FetchHost, session: FetchSession, params: FetchParams, partitions: list[FetchPartition]
 ) -> bool:
-    """Records a follower's fetch offsets. For any client, it also marks the partitions that have nothing to read as
-    idle, so that later fetches skip them.
+    """Records a follower's fetch offsets. For followers and consumers alike, it also marks a partition as idle if there
+    is nothing to read. Later fetches skip idle partitions.
 
     `partitions` are the session's partitions that are not idle yet and that the client is authorized to read. Returns
     False if the fetch cannot stay on the fast path, for example because a partition has an error.

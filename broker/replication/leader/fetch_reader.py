@@ -7,14 +7,15 @@ of the limits (KIP-74), so a client always makes progress. How far a partition i
 - A read_committed consumer reads up to the last stable offset, and also gets the aborted transactions.
 - A follower reads up to the log end offset. Its fetch offset acknowledges all earlier records.
 
-A follower can be in sync for some partitions and far behind in others. That backlog must not displace the records that
-producers wait for. So the follower's out-of-sync partitions together get at most half of a response.
+A follower can be in sync for some partitions and far behind in others. The backlog must not displace the in-sync
+partitions' records, because producers are waiting for those to be replicated. So the follower's out-of-sync partitions
+together get at most half of a response.
 
 There is one exception, which applies only if `partition_max_bytes` is less than the request's `max_bytes`. The first
 partition with data then gets up to `partition_max_bytes`, even if that is more than half of the response.
 
-The response also tells a client where its log has diverged (KIP-595), and whether its leader epoch is too old or too
-new (KIP-320).
+The response also tells a client where its log has diverged from this replica's log (KIP-595), and whether its leader
+epoch is too old or too new (KIP-320).
 
 This module reads only indexes: responses refer to the records as file ranges. If an index is not in memory, a
 `DiskLookup` says what an executor must load first. Counterpart: ReplicaManager.readFromLog, Partition.fetchRecords.
@@ -55,14 +56,15 @@ CONSUMER_ID: Final = -1
 READ_COMMITTED: Final = 1
 UNKNOWN: Final = -1
 NOT_URGENT: Final = frozenset({ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION})
-"""The errors that do not end a fetch's wait. Otherwise a client would spin if it kept asking for a deleted topic."""
+"""The errors that do not end a fetch's wait. If they ended it, a client that keeps fetching a deleted topic would
+spin."""
 COPIED_BYTES_MAX: Final = 16 * 1024
-"""The largest file range that is copied into a fetch response. Copying is cheaper than sending it separately."""
+"""A file range of up to this size is copied into the fetch response, which is cheaper than sending it separately."""
 LOOKUPS_MAX: Final = 256
 """The maximum number of partitions for which one fetch looks up an index on disk.
 
-Each lookup opens a segment file. At its limit of open files, the node closes the least recently used file. So too many
-lookups could close the files of earlier lookups before the fetch has read them.
+Each lookup opens a segment file. When the node reaches its limit of open files, it closes the least recently used file.
+So too many lookups could close the files of earlier lookups before the fetch has read them.
 
 A higher limit would also gain little, because this many partitions probably fill the response.
 """
@@ -82,7 +84,7 @@ class FetchParams(msgspec.Struct, frozen=True, gc=False):
     max_wait_ms: int
     is_read_committed: bool
     has_client_metadata: bool
-    """Whether the request is of version 11 or later, which lets a consumer read from a follower."""
+    """Whether the request is of version 11 or later. These versions let a consumer read from a follower."""
     rack: str = ""
     """The consumer's rack (client.rack)."""
     listener_name: str = ""
@@ -121,7 +123,7 @@ class FetchHost(Protocol):
 
 
 class DiskLookup(NamedTuple):
-    """The arguments of a log read whose index lookup would block, and so must first run on an executor."""
+    """The arguments of a log read whose index lookup would block. An executor must run the lookup first."""
 
     log: Log
     offset: int
@@ -160,15 +162,15 @@ class FetchResult:
         self.has_records = False
         """Whether `_fit_to_records` has found a whole, non-empty batch for this response.
 
-        That function runs only for a consumer on a slow network link. In other fetches this stays False, even if the
-        response has records.
+        `_fit_to_records` runs only for a consumer on a slow network link. In other fetches the flag stays False, even
+        if the response has records.
         """
         self.is_urgent = False
         """Whether the fetch must be answered without waiting. That is so if a partition has an error, a diverging
         epoch, a preferred read replica, or records from remote storage.
         """
         self.remote_wait_ms = 0
-        """How long the fetch may wait for running reads from remote storage, even if the fetch's own timeout is
+        """How long the fetch may wait for reads from remote storage to finish, even if the fetch's own timeout is
         shorter.
         """
         self.cold: list[DiskLookup] = []
@@ -315,8 +317,8 @@ def readable_bytes(log: Log, offset: int, max_bytes: int, end_offset: int, min_b
 
 
 def warm_up(cold: list[DiskLookup]) -> None:
-    """Runs index lookups that block on the disk, so that the following read on the event loop finds everything cached.
-    Run this on an executor.
+    """Runs index lookups in advance, so that the following read on the event loop finds everything cached. The lookups
+    block on the disk, so run this on an executor.
 
     Errors are ignored, because that read will meet them again and report them.
     """
@@ -466,8 +468,8 @@ def _fit_to_records(
     Returns the new limit.
 
     On a slow link, the broker lowers the limit that the client asked for. `max_bytes` is the lowered limit. In a
-    compacted log, it may cover only an empty batch and part of the next batch. Some clients, such as KafkaJS, advance
-    only when they get records, so they would fetch the same bytes forever.
+    compacted log, that limit may cover only an empty batch and part of the next batch. Some clients, such as KafkaJS,
+    advance only when they get records, so they would fetch the same bytes forever.
 
     For the first partition with records, the limit is therefore raised as far as needed, within the client's own
     limits. A later partition whose batch does not fit gets the limit 0, and is read first in the next fetch.
@@ -567,7 +569,7 @@ def records_at(log: Log, file: File, position: int, size: int) -> Any:
 
 
 def _missing_end(log: Log, end_offset: int) -> bytes:
-    """Returns an empty batch that ends just before `end_offset`. It is needed if compaction has removed the last
+    """Returns an empty batch that ends just before `end_offset`. The batch is needed if compaction has removed the last
     batches of the log.
 
     A reader advances only past offsets for which it gets a batch. Without the empty batch, followers and consumers

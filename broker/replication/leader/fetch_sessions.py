@@ -133,7 +133,9 @@ class IncrementalContext(FetchContext):
     __slots__ = ("_epoch", "_session")
 
     def __init__(self, session: FetchSession, epoch: int) -> None:
-        """Creates the context. `epoch` is the session's epoch after this request was accepted."""
+        """Creates the context for one incremental fetch request. `epoch` is the session's epoch after this request was
+        accepted.
+        """
         self.error = ErrorCode.NONE
         self.session = self._session = session
         self._epoch = epoch
@@ -252,7 +254,7 @@ class FetchSessions:
         return session
 
     def advance(self, session: FetchSession) -> None:
-        """Advances the session's epoch and marks it as recently used, after an incremental request."""
+        """Advances the session's epoch after an incremental request, and marks the session as recently used."""
         session.last_used_s = self._clock.monotonic()
         session.epoch = session.epoch % EPOCH_MAX + 1
         self._sessions[session.id] = self._sessions.pop(session.id)
@@ -263,14 +265,14 @@ class FetchSessions:
         That is the case if both hold:
 
         - The session cache is full.
-        - The search has recently failed for a session of at least this size.
+        - The broker has recently failed to make room for a new session with at least `size` partitions.
         """
         is_full = len(self._sessions) >= self._slots_max
         return is_full and size <= self._refused_size and self._clock.monotonic() < self._refused_until_s
 
     def create(self, partitions: Partitions, *, is_privileged: bool, uses_topic_ids: bool) -> int:
-        """Creates a fetch session after a full fetch, with the partitions that were in its response. Returns the
-        session id, or NO_SESSION if the session cache is full.
+        """Creates a fetch session after a full fetch, with the partitions from the fetch response. Returns the session
+        id, or NO_SESSION if the session cache is full.
         """
         now_s = self._clock.monotonic()
         if not is_privileged and self.refuses(len(partitions)):

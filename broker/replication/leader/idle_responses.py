@@ -1,5 +1,5 @@
-"""Caches the responses for the idle partitions of a consumer without a fetch session, such as librdkafka, Sarama or
-KafkaJS.
+"""Caches the fetch responses for a consumer's idle partitions, if the consumer has no fetch session. Examples of such
+consumers are librdkafka, Sarama and KafkaJS.
 
 Such a consumer lists all its partitions in every request, mostly with the same offsets as last time. So when a
 partition has nothing to read, the connection caches that partition's response and reuses it. The cache entry is
@@ -10,7 +10,7 @@ A fetch that waits for records normally subscribes to all its replicas, to be no
 such a replica takes these steps when it changes:
 
 1. It drops the cache entry.
-2. It subscribes the consumer's waiting fetch, if there is one.
+2. It adds the consumer's waiting fetch, if there is one, to its subscribers.
 3. It notifies all subscribed fetches.
 """
 
@@ -34,8 +34,8 @@ class IdleResponses:
         self.is_committed = is_committed
         self.responses: dict[Asked, Fetched] = {}
         self.topics: Counter[str] = Counter()
-        """For each topic, the number of partitions that have a cached response. The consumer's fetches do not read
-        those partitions, but each request must still be authorized for their topics.
+        """For each topic, the number of partitions that have a cached response. A fetch does not read those partitions,
+        but must still be authorized for these topics.
         """
         self.waiting: DelayedFetch | None = None
         self.reads = 0
@@ -66,8 +66,8 @@ class IdleResponses:
 
 
 class IdleResponse(msgspec.Struct, eq=False):
-    """The cached response for a partition in which a consumer has nothing new to read. The partition's replica calls
-    `wake` to drop the cached response when it may be outdated. Implements `IdleReader`.
+    """The cached response for a partition in which a consumer has nothing new to read. When the response may be
+    outdated, the partition's replica calls `wake`, which drops the response from the cache. Implements `IdleReader`.
     """
 
     owner: IdleResponses

@@ -1,11 +1,12 @@
-"""Sends the leaders' proposals to shrink or expand an ISR to the controller (AlterPartition), and handles the
-responses.
+"""Asks the controller to shrink or expand the ISRs of the partitions that this broker leads (AlterPartition), and
+handles the responses.
 
-One request is in flight at a time, oldest proposals first. A partition has at most one proposal (KIP-497), which bounds
-the queue. If a proposal is not accepted, there are three cases:
+Each requested change is a *proposal*. One request is in flight at a time, and the oldest proposals are sent first. A
+partition has at most one proposal (KIP-497), which bounds the queue. If a proposal is not accepted, there are three
+cases:
 
 - No response arrives. The controller may have committed the proposal, so it stays pending and is resent.
-- The controller has newer state than this broker. The proposal stays pending until that metadata arrives.
+- The controller has newer metadata than this broker. The proposal stays pending until that metadata arrives.
 - The controller rejects it, for example because a replica may not join the ISR. The proposal is withdrawn.
 
 Counterpart: DefaultAlterPartitionManager, Partition.handleAlterPartitionUpdate.
@@ -33,8 +34,8 @@ RETRY_S: Final = 0.05
 RETRY_MAX_S: Final = 1.0
 UNKNOWN_EPOCH: Final = -1
 SENT_AT_ONCE: Final = 50
-"""The most ISR proposals in one AlterPartition request. The limit exists because the response is applied in a single
-event loop iteration.
+"""The maximum number of ISR proposals in one AlterPartition request. The limit exists because the response is applied
+in a single event loop iteration.
 """
 
 TAKEN_BACK: Final = frozenset({ErrorCode.OPERATION_NOT_ATTEMPTED, ErrorCode.INELIGIBLE_REPLICA})
@@ -48,7 +49,7 @@ OVERTAKEN: Final = frozenset(
         ErrorCode.NEW_LEADER_ELECTED,
     }
 )
-"""The AlterPartition errors which mean that the controller has newer state than this broker. The ISR proposal stays
+"""The AlterPartition errors that show that the controller has newer metadata than this broker. The ISR proposal stays
 pending until that metadata arrives.
 """
 
@@ -80,7 +81,7 @@ class IsrChanges:
         self._retry = RetryBackoff(logger, "a change of in-sync replicas", first_s=RETRY_S, longest_s=RETRY_MAX_S)
 
     def propose(self, replica: Replica, isr: tuple[int, ...]) -> None:
-        """Proposes a new ISR to the controller. No other proposal may be pending for the partition."""
+        """Proposes a new ISR to the controller. The partition must not have a pending proposal already."""
         state = replica.state
         state.propose_isr(isr)
         proposal = _Proposal(replica, isr, state.leader_epoch, state.partition_epoch)
@@ -112,8 +113,8 @@ class IsrChanges:
             self._task = None
 
     async def _send(self, batch: dict[tuple[Uuid, int], _Proposal]) -> str | None:
-        """Sends the ISR proposals to the controller. If any of them must be sent again, returns a description of the
-        reason. Otherwise returns None.
+        """Sends the ISR proposals to the controller. If any of them must be sent again, returns the reason as text.
+        Otherwise returns None.
         """
         try:
             response = await self._controller.send(self._request(batch))

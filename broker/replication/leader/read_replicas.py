@@ -14,8 +14,8 @@ from broker.replication.partition import FollowerState, Partition
 RACK_AWARE_SELECTOR: Final = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 
 RackOf = Callable[[int], str | None]
-"""A function that returns a broker's rack, or None if the broker is fenced, impaired or lacks the consumer's listener.
-"""
+"""A function that returns a broker's rack. It returns None for a fenced or impaired broker, and for a broker that lacks
+the consumer's listener."""
 
 
 def preferred_replica(partition: Partition, rack: str, fetch_offset: int, rack_of: RackOf) -> int | None:

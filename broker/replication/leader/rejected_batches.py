@@ -5,18 +5,18 @@ A producer has several batches in flight. Suppose that batch 1 is rejected, say 
 in two ways:
 
 - If the log knows the producer, batch 2 fails as out of order. The producer then bumps its epoch for all partitions,
-  and resends all unacknowledged batches. After a leader change, some of these are already written. The new epoch hides
-  that from the log, so they are duplicated.
-- If the log does not know the producer, it accepts any sequence, because retention may have removed the earlier ones.
-  So batch 2 is written, and the producer concludes that batch 1 was written too. Batch 1 is lost, but reported as
-  written. This happens on a new topic, if batch 1 arrives before the broker knows that it is the leader.
+  and resends all unacknowledged batches. After a leader change, some of these are already written. With the new epoch,
+  the log cannot recognize them as duplicates, and writes them again.
+- If the log does not know the producer, it accepts any sequence, because retention may have removed the producer's
+  earlier batches. So batch 2 is written, and the producer concludes that batch 1 was written too. Batch 1 is lost, but
+  reported as written. This happens on a new topic, if batch 1 arrives before the broker knows that it is the leader.
 
 This module rejects batch 2 and all later batches with the same error as batch 1, until batch 1 is resent.
 
 The producer may never resend batch 1. For example, the Java producer drops a batch after delivery.timeout.ms, and sends
-the later batches with unchanged sequences. It is also possible that batch 1 was written, and that the topic was then
-deleted and recreated. A client always begins its retries with the oldest batch that it still has. So if the retries
-repeatedly begin with batch 2, this module stops waiting for batch 1.
+the later batches with unchanged sequences. Or batch 1 may have been written successfully, before the topic was deleted
+and recreated. A client always begins its retries with the oldest batch that it still has. So if the retries repeatedly
+begin with batch 2, this module stops waiting for batch 1.
 
 A similar problem arises if a producer's very first batch is rejected as too large. The Java producer splits that batch
 and resends the parts, and batch 2 must not overtake them. But batch 2 must not fail as too large either, because other
@@ -50,13 +50,13 @@ REMEMBERED_S: Final = 60.0
 """How long a rejected batch is remembered.
 
 The rejection must be remembered while the producer's later batches may still be in flight. This period is long enough,
-because a client gives up sooner on an unresponsive connection and its requests.
+because a client abandons an unresponsive connection and its requests in less time.
 
 Once the rejection is forgotten, the producer's batches get only the log's normal sequence check. That holds even if the
 rejected batch was never resent.
 """
 BEGINNINGS: Final = 3
-"""How many times in a row a producer's retries must begin with the same batch. After that, the broker assumes that the
+"""If this many consecutive rounds of a producer's retries begin with the same batch, the broker assumes that the
 producer has dropped all earlier batches.
 
 A producer always begins a round of retries with the oldest batch that it still has. But one such round proves nothing,
@@ -66,7 +66,8 @@ AWAITS_SPLIT: Final = ErrorCode.NOT_ENOUGH_REPLICAS
 """The error code that makes a producer retry its later batches while it splits its first batch.
 
 If a producer's first batch is rejected as too large, the producer may split the batch and resend the parts. The later
-batches must not overtake these parts. Every client retries after this error code, and knows that nothing was written.
+batches must not overtake these parts. Every client treats this error code as retriable, and knows from it that nothing
+was written.
 """
 REFUSALS_MAX: Final = 10_000
 
@@ -146,15 +147,15 @@ class RejectedBatches:
     def __init__(self, monotonic: Callable[[], float]) -> None:
         self._monotonic = monotonic
         self.refusals: dict[_Key, _Rejection] = {}
-        """The recent rejections by producer and partition, least recently updated first. While this is empty, an append
-        cannot overtake a rejected batch, and need not be checked for that.
+        """The recent rejections by producer and partition, least recently updated first. While this dict is empty, no
+        append can overtake a rejected batch, so `check_first` can be skipped.
         """
 
     def check_first(self, replica: LeaderReplica, batch: RecordBatch) -> None:
         """Raises ApiError if this batch would overtake an earlier, rejected batch of its producer.
 
-        Only producers that the log does not know yet are checked here, because the log accepts any sequence number from
-        them. For known producers, the log checks the order itself.
+        The log itself checks the order for producers that it knows, but accepts any sequence number from a new
+        producer. So this method checks only new producers.
         """
         self._forget_old()
         if not _is_idempotent(batch) or replica.log.producer_state.knows_next_sequence(batch.producer_id):
@@ -167,8 +168,8 @@ class RejectedBatches:
     def reason(self, replica: LeaderReplica, records: memoryview | None, code: ErrorCode) -> ErrorCode:
         """Remembers that `records` were rejected with `code`, and returns the error code to send to the producer.
 
-        That is normally `code` itself. But a batch may be out of order only because an earlier batch was rejected. It
-        then gets the same error as the earlier batch, instead of OUT_OF_ORDER_SEQUENCE_NUMBER.
+        That is normally `code` itself. But a batch may be out of order only because an earlier batch was rejected. Such
+        a batch gets the same error as the earlier batch, instead of OUT_OF_ORDER_SEQUENCE_NUMBER.
         """
         if code not in (ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.MESSAGE_TOO_LARGE) and code not in PASSING:
             return code
@@ -198,7 +199,8 @@ class RejectedBatches:
     def remember_elsewhere(
         self, topic: str | Uuid, partition: int, records: memoryview | None, code: ErrorCode
     ) -> None:
-        """Remembers a batch that was rejected with a transient error, for a partition that is not hosted here yet."""
+        """Remembers that a batch was rejected with a transient error. Use this if the batch's partition is not hosted
+        here yet."""
         if code in PASSING and (batch := _first_batch(records)) is not None and _is_idempotent(batch):
             self._add(_key(topic, partition, batch), batch.base_sequence, code)
 

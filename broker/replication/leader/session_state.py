@@ -6,11 +6,11 @@ request if the client has already read everything available (`fetch_positions.py
 with its local `Replica`. When that replica's state changes, for example through an append, the replica makes the
 partition active again.
 
-One change does not make a partition active: a new high watermark that gives the client nothing more to read. A
-follower's session sees this after every write, because the follower fetches records before the high watermark passes
-them. The partition stays idle and is marked *unsent*, and the next response carries the new high watermark.
+One change does not make a partition active: a new high watermark that gives the client nothing more to read. In a
+follower's session, this happens after every write, because the follower fetches records before the high watermark
+passes them. The partition stays idle and is marked *unsent*, and the next response carries the new high watermark.
 
-Fetches do not update the counters and follower state of idle partitions. `note_fetches` does that later, when a
+Fetches do not update the counters and follower state of idle partitions. `note_fetches` updates them later, when a
 partition becomes active again or its follower state is needed. Kafka has no counterpart: it reads all partitions of the
 session on every fetch.
 """
@@ -33,11 +33,14 @@ from protocol.messages.fetch import FetchRequest, FetchResponse
 _RANK: Final = attrgetter("rank")
 
 PartitionKey = tuple[Uuid | str, int]
-"""Identifies a partition in a fetch session: the topic's id or name, whichever the session uses, and the index."""
+"""Identifies a partition in a fetch session: (topic id or name, partition number).
+
+The session determines whether ids or names are used.
+"""
 
 
 NameOf = Callable[[Uuid], str | None]
-"""A function that returns the name of a topic id according to the current metadata, or None if the id is unknown."""
+"""A function that maps a topic id to the topic's name in the current metadata, or to None if the id is unknown."""
 
 
 class FetchPartition:
@@ -228,9 +231,9 @@ class FetchSession:
     def drop_sent(self) -> None:
         """Updates `unsent` after a fetch response has been built.
 
-        `unsent` has the idle partitions whose new high watermark the client has yet to receive. A partition is removed
-        if the response has its current high watermark. A partition stays if its high watermark has advanced again
-        meanwhile.
+        `unsent` holds the idle partitions whose new high watermark the client has yet to receive. A partition is
+        removed if the response contains that partition's current high watermark. A partition stays if its high
+        watermark has advanced again meanwhile.
         """
         for key, partition in list(self.unsent.items()):
             if partition.high_watermark == self.idle[key].replica.log.high_watermark:

@@ -27,35 +27,38 @@ from protocol.errors import ApiError, ErrorCode
 TRACKED_MAX: Final = 10_000
 """The maximum number of clients that each quota tracks."""
 RESOLVED_MAX: Final = 1024
-"""The maximum number of clients for which a quota caches the limit that applies."""
+"""The maximum number of clients whose limit a quota keeps in its cache."""
 IDLE_MS: Final = 3_600_000
 """How long a client may be idle before a quota stops tracking its usage."""
 UNTHROTTLED: Final = 0
 
 
 class QuotaKey(NamedTuple):
-    """Identifies the clients that share a quota. An empty user or client id matches all users or all client ids."""
+    """Identifies the clients that share a quota. An empty `user` matches all users, and an empty `client_id` matches
+    all client ids.
+    """
 
     user: str
     client_id: str
 
 
 _ABSENT: Final = ""
-"""Stands for the user or the client id in a quota entity that does not specify that part. Real names are never
+"""The placeholder for the user or the client id, if a quota entity specifies only one of the two. Real names are never
 empty.
 """
 
 _Key = tuple[str | None, str | None]
-"""The (user, client id) of a quota entity. In either place, None stands for Kafka's default entity, and `_ABSENT` means
-that the entity does not specify that part.
+"""The (user, client id) of a quota entity. Either part can be None for Kafka's default entity, or `_ABSENT` if the
+entity does not specify that part.
 """
 
 
 class Limits:
     """The configured limits of one type of quota, such as `producer_byte_rate`.
 
-    A limit is set for a user, a client id, or both. Each can be a specific name, or the default entity, which matches
-    any name. A client gets the first limit that matches, in Kafka's order of precedence:
+    A limit is set for a user, a client id, or both. The user and the client id can each be a specific name, or the
+    default entity, which matches any name. A client gets the first limit that matches it, in Kafka's order of
+    precedence:
 
     - its user, with its client id
     - its user, with the default client id
@@ -74,9 +77,7 @@ class Limits:
         self._key = key
         self._limits: dict[_Key, float] = {}
         self._levels: Counter[tuple[bool, bool]] = Counter()
-        """The number of configured limits of each kind. The key is (the limit has a user, the limit has a client
-        id).
-        """
+        """The number of configured limits of each kind. A kind is two flags: (names a user, names a client id)."""
         self._others_by_user, self._others_by_client_id = False, True
         """Two flags that say how the metrics group the clients that have no limit: by user, by client id, or by both.
 
@@ -85,8 +86,8 @@ class Limits:
         """
 
     def change(self, entity: QuotaEntity, quotas: Mapping[str, float]) -> None:
-        """Sets or removes the limit of one entity, such as a user. `quotas` has all of the entity's current quota
-        values, by name.
+        """Sets or removes the limit of one entity, such as a user. `quotas` maps quota names to the entity's current
+        limits. The limit is removed if `quotas` lacks this type of quota.
         """
         names = dict(entity)
         if IP in names:
@@ -104,9 +105,9 @@ class Limits:
         return bool(self._limits)
 
     def of(self, user: str, client_id: str) -> tuple[QuotaKey, float | None]:
-        """Returns a client's (usage key, limit).
+        """Returns the key under which a client's usage is counted, and the client's limit.
 
-        The client's usage is counted under that key. The limit is None if no limit applies to the client.
+        The limit is None if no limit applies to the client.
         """
         limits = self._limits
         for name in (user, None):
@@ -213,7 +214,7 @@ class Quota:
         return math.inf if limit is None else limit * (samples - 1) * length_ms // 1000
 
     def throttled(self, user: str, client_id: str, throttle_ms: int) -> None:
-        """Records for the metrics that this quota has throttled a client for `throttle_ms`."""
+        """Adds `throttle_ms` to the metric of how long this quota has throttled a client."""
         if self.is_active:
             now_ms = self.now_ms
             usage = self.usage(user, client_id, now_ms)

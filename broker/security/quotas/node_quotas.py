@@ -1,7 +1,7 @@
 """All client quotas of a node.
 
-`NodeQuotas` is a metadata publisher, which is how it receives quota changes. Counterpart: QuotaFactory.QuotaManagers,
-ClientQuotaMetadataManager.
+`NodeQuotas` implements the metadata `Publisher` interface to receive quota changes. Counterpart:
+QuotaFactory.QuotaManagers, ClientQuotaMetadataManager.
 """
 
 from __future__ import annotations

@@ -1,11 +1,11 @@
 """Quota arithmetic in whole milliseconds: usage rates and throttle times.
 
-A throttled client achieves its quota on average, as long as its requests are small compared with the quota. Large
+On average, a throttled client's rate equals its quota, as long as its requests are small compared with the quota. Large
 requests have two effects, both as in Apache Kafka:
 
 - A consumer that fetches a full second's quota in each request stays 10 % below its quota.
-- A consumer never receives a batch that exceeds its quota for the whole measured period. For example, with a quota of
-  1 MB/s and 11 sample windows of one second, a batch of 12 MB is never delivered.
+- A consumer never receives a batch that is larger than its quota allows in all sample windows together. For example,
+  with a quota of 1 MB/s and 11 sample windows of one second, a batch of 12 MB is never delivered.
 
 This module reads no clock: the caller passes the time. Counterpart: Rate, TokenBucket, Avg, QuotaUtils.throttleTime.
 """
@@ -23,7 +23,9 @@ _SECOND_MS: Final = 1000
 
 
 class Windows(NamedTuple):
-    """How many samples are kept (`quota.window.num`), and how long each is (`quota.window.size.seconds`)."""
+    """The number of sample windows (`quota.window.num`), and the length of each window
+    (`quota.window.size.seconds`).
+    """
 
     samples: int = 11
     length_ms: int = 1000

@@ -7,6 +7,7 @@ Start with `listener.py`.
     node_samples.py, ..._samples.py    read the counters during a scrape
     page.py                            renders the page, in time slices
 
-Components count in plain integers (broker/environment/counters.py). A node that is never scraped pays only for that
-counting: the samples, the page and prometheus_client (for process metrics) are imported on the first scrape.
+The node's components keep their counters as plain integers (broker/environment/counters.py). A node that is never
+scraped pays only for that counting: the samples, the page and prometheus_client (for process metrics) are imported on
+the first scrape.
 """

@@ -22,9 +22,7 @@ from broker.web.metrics.table import METRICS, Metric
 PER_SECOND: Final = "PerSec"
 PERCENT: Final = "Percent"
 IDLE_METER: Final = "RequestHandlerAvgIdlePercent"
-"""The only Kafka metric that is named like a percentage but is really a meter's rate. All other percentages are
-gauges.
-"""
+"""The only percentage that Kafka reports as a meter's rate. Kafka's other percentages are gauges."""
 OF_SENSORS: Final = frozenset({"Produce", "Fetch", "Request", "ControllerMutation", "plugins"}) | {
     f"{copied}Replication" for copied in ("Leader", "Follower", "AlterLogDirs")
 }
@@ -45,15 +43,14 @@ class Alias(NamedTuple):
     topics.
     """
     of_topics: bool = True
-    """Whether this alternative metric name is used for the metric's series that have labels, such as the per-topic
-    series.
-    """
+    """Whether this alternative metric name is used for the metric's labelled series, such as the per-topic series."""
 
 
 class _Bean(NamedTuple):
     """A Kafka MBean: `kafka.GROUP:type=TYPE,name=NAME`.
 
-    Kafka's sensor metrics differ: all metrics of a type, such as `socket-server-metrics`, are attributes of one MBean.
+    Kafka's sensor metrics have no MBean of their own. All sensor metrics of one type, such as `socket-server-metrics`,
+    are attributes of a single MBean.
     """
 
     group: str
@@ -155,7 +152,7 @@ _RULES: Final[Mapping[str, Sequence[_Rules]]] = {
 def metric_aliases(which: str) -> dict[str, list[Alias]]:
     """Returns the aliases of each metric, keyed by the metric's name in `table.py`.
 
-    `which` is a value of metrics.names.
+    `which` is the value of the setting `metrics.names`, and selects the naming styles.
     """
     taken = set(METRICS)
     found: dict[str, list[Alias]] = {}

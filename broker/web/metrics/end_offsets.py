@@ -1,9 +1,9 @@
 """Fetches the high watermarks of partitions that other brokers lead. This broker needs them to compute the lag of the
 groups that it coordinates.
 
-If this broker has an in-sync replica of a partition, the high watermark from that replica's last fetch is used. For
-other partitions, the leaders get a consumer-style ListOffsets request. The cost is bounded, regardless of the scrape
-rate and the leaders' behaviour:
+If this broker has an in-sync replica of a partition, that replica's high watermark is used. For other partitions, the
+leaders get a consumer-style ListOffsets request. The cost is bounded, however often the metrics are scraped and however
+the leaders behave:
 
 - A response is cached for FRESH_S seconds, so that scrapes in quick succession share it.
 - A request names at most PARTITIONS_AT_ONCE partitions. A leader can answer that many in one turn of its event loop.
@@ -60,7 +60,7 @@ def end_of(replicas: ReplicaManager, topic: str, partition: int, elsewhere: Mapp
 
 
 class EndOffsets:
-    """The high watermarks of partitions that other brokers lead, cached between scrapes."""
+    """Caches the high watermarks of partitions that other brokers lead, so that metrics scrapes can share them."""
 
     def __init__(self, replicas: ReplicaManager, clock: Clock, timestamp: int = LATEST) -> None:
         """Creates an empty cache. With `timestamp=EARLIEST`, it holds log start offsets instead of high watermarks."""
@@ -71,7 +71,8 @@ class EndOffsets:
         """The brokers that the last scrape queried, by id."""
 
     async def of(self, partitions: Partitions, image: MetadataImage, slices: Slices) -> Ends:
-        """Returns the high watermarks of those `partitions` that other brokers lead, as far as they are known.
+        """Returns the high watermark of each of the `partitions` that another broker leads. Unknown values are left
+        out.
 
         The result may also include cached values for partitions that were not requested.
         """
@@ -131,7 +132,9 @@ class _Leader:
         self._log_throttle = LogThrottle(LOG_INTERVAL_S)
 
     async def ask(self, partitions: Partitions) -> None:
-        """Asks the leader for the high watermarks of `partitions` that are not cached or are stale."""
+        """Asks the leader for the high watermarks of `partitions`, except for values that are cached and still
+        fresh.
+        """
         now_s = self._clock.monotonic()
         if now_s >= self._stale_at_s:
             self.ends, self._stale_at_s = {}, now_s + FRESH_S

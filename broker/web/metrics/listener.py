@@ -1,4 +1,4 @@
-"""The routes of `metrics.port`, which are served as soon as the node has opened its log directories.
+"""The HTTP routes on `metrics.port`. They are served as soon as the node has opened its log directories.
 
 `/metrics` imports its dependencies on the first scrape, off the event loop. `/healthz` reports that the process and its
 event loop are alive. `/readyz` reports whether the node serves clients. `/diagnosis` has facts for the diagnostic
@@ -40,7 +40,7 @@ UNSENT_BYTES_MAX: Final = 128 * 1024 * 1024
 _NOT_YET: Final = "the node is starting"
 
 SHARE_OF_TIME: Final = 5
-"""Limits the load of scrapes: building the metrics page takes at most 1/SHARE_OF_TIME of the event loop's time."""
+"""Limits the cost of scrapes: building the metrics page takes at most 1/SHARE_OF_TIME of the event loop's time."""
 
 Make = Callable[[], Awaitable[tuple[list[bytes], float]]]
 """A function that builds an HTTP page. It returns (body as a list of chunks, seconds of event loop time spent)."""

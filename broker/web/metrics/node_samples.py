@@ -117,8 +117,8 @@ class NodeSamples:
     async def _gather(self, samples: Samples, slices: Slices, spaces: Mapping[str, Space]) -> None:
         """Adds the samples of all metrics to `samples`.
 
-        The `/metrics` page has a size limit, and samples beyond it are dropped. So the metrics that grow with the
-        cluster, such as those per partition, are added last. They are then the only ones that can be dropped.
+        The `/metrics` page has a size limit, and samples beyond it are dropped. So the metrics whose number grows with
+        the cluster, such as per-partition metrics, are added last. They are then the only ones that can be dropped.
         """
         node, earlier = self._node, self._earlier
         earlier.now_s = self._clock.monotonic()
@@ -257,8 +257,8 @@ def cleaner_samples(cleaner: LogCleaner, directories: Iterable[str], samples: Sa
 
 
 def authorizer_samples(node: Node, samples: Samples, earlier: ScrapeHistory) -> None:
-    """Adds the authorizer's metrics. They are labelled with the node's role, because Apache Kafka has one authorizer
-    per role.
+    """Adds the authorizer's metrics. Each metric has the node's role as a label, to match Apache Kafka, which has one
+    authorizer per role.
     """
     authorizer = node.quorum.authorizer
     if authorizer is None:

@@ -1,10 +1,10 @@
 """Renders the Prometheus page in time slices, without ever copying it as a whole.
 
-With 10,000 partitions, the page has several hundred thousand samples. Its cost is limited in these ways:
+With 10,000 partitions, the page has several hundred thousand samples. The cost of rendering is limited in these ways:
 
 - Samples are formatted as text right away. Aliases (`aliases.py`) reuse the same lines.
 - A metric's lines are joined into blocks of a few hundred, and the blocks are written to the socket as they are.
-- The rendering works for a few milliseconds at a time, and then yields to the event loop for equally long.
+- The rendering works for a few milliseconds at a time, and then yields to the event loop for the same length of time.
 - Samples beyond the page's size limit are dropped and counted.
 """
 
@@ -164,7 +164,7 @@ class Columns:
             self.fold()
 
     def fold(self) -> None:
-        """Formats the buffered rows as text lines, and adds them to their metrics.
+        """Formats the buffered rows as text lines, and adds each line to its metric.
 
         It works column by column, because most columns have few distinct values, and each distinct value is then
         formatted only once.

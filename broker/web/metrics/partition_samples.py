@@ -1,7 +1,8 @@
-"""Metrics of topics, replicas and the cluster's partitions, whose number grows with the cluster.
+"""Collects the metrics of topics, replicas and the cluster's partitions.
 
-The collection pauses regularly to let the event loop run. It iterates over copied lists, because topics and replicas
-may change during a pause. A partition's labels are formatted once for all its lines.
+A large cluster has many of these metrics, so the collection pauses regularly to let the event loop run. It iterates
+over copied lists, because topics and replicas may change during a pause. A partition's labels are formatted once for
+all its metrics.
 """
 
 from __future__ import annotations
@@ -176,7 +177,7 @@ def _moves(registration: PartitionRegistration | None) -> bool:
 
 
 async def cluster_samples(samples: Samples, slices: Slices, image: MetadataImage, *, is_broker: bool) -> None:
-    """Adds the cluster-wide metrics, such as the numbers of brokers and of offline partitions.
+    """Adds the cluster-wide metrics, such as the broker count and the number of offline partitions.
 
     With `is_broker`, it also adds kafka_exporter's per-topic and per-partition metrics.
     """

@@ -1,7 +1,7 @@
 """Recent rates, maxima and quantiles, derived from monotonic counters and their values at earlier scrapes.
 
-This way, the code that counts needs no time windows, and a node that is never scraped keeps no history. Counterpart:
-the decaying samples of Yammer's histograms, the windows of Kafka's rates.
+This way, the code that increments the counters needs no time windows, and a node that is never scraped keeps no
+history. Counterpart: the decaying samples of Yammer's histograms, the windows of Kafka's rates.
 """
 
 from __future__ import annotations
@@ -133,7 +133,9 @@ class ScrapeHistory:
     def add_quantiles(
         self, samples: Samples, name: str, durations: DurationHistogram, count: int, *labels: str
     ) -> None:
-        """Adds the recent quantiles of `durations` in milliseconds, and the total `count`, to the metric `name`."""
+        """Adds the metric `name` to `samples`: the recent quantiles of `durations` in milliseconds, and the total
+        `count`.
+        """
         values = self._durations[name, "".join(labels)].update(self.now_s, durations, _QUANTILES)
         for text, value in zip(QUANTILES, values, strict=True):
             samples.add(name, value * 1000, *labels, text)

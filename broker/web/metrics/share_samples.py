@@ -3,7 +3,7 @@
 A broker reports in-flight records for the partitions that it leads. It reports lag for the share partitions that it
 coordinates.
 
-The lag comes from the coordinator, because a partition leader forgets a group once the group's last member has left.
+The coordinator has to report the lag, because a partition leader forgets a group once the group's last member has left.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""`barnabas cluster add-controller`: makes a controller a voter, replacing its old entry if it has lost its disk."""
+"""`barnabas cluster add-controller`: makes a controller a voter.
+
+If the controller was a voter before it lost its disk, its old entry in the voter set is replaced.
+"""
 
 from __future__ import annotations
 
@@ -55,8 +58,8 @@ def _local_controller(options: argparse.Namespace) -> Controller | None:
 
     In these cases the result is None, and the command uses the file only to log in:
 
-    - The file is not a controller's.
-    - The file's controller has no formatted log directory.
+    - The file does not configure a controller.
+    - The configured controller has no formatted log directory.
     - The command line names a different controller.
     """
     node = None if options.command_config is None else node_file(options.command_config)

@@ -1,5 +1,5 @@
-"""`barnabas cluster can-stop`: checks that nodes can stop without an outage, as each step of a rolling restart
-requires.
+"""`barnabas cluster can-stop`: checks that nodes can stop without an outage. A rolling restart needs this check before
+each step.
 """
 
 from __future__ import annotations

@@ -2,8 +2,8 @@
 from the quorum's voters.
 
 The directories are cordoned first (KIP-1066), so that no new replicas are placed on them. At the end, the command runs
-the same check as `barnabas cluster can-stop`. It reports that a node can stop only if the node has no replicas and is
-not a voter.
+the same check as `barnabas cluster can-stop`. A node is reported as safe to stop only if it has no replicas and is not
+a voter.
 """
 
 from __future__ import annotations
@@ -111,7 +111,8 @@ class _Decommission:
     def _observe(self) -> Observation:
         """Returns the cluster's current replica layout.
 
-        Raises ClientError if the user may not describe some topics, because their replicas would be left behind.
+        Raises ClientError if the user lacks the permission to describe some topics, because their replicas would be
+        left behind.
         """
         until = time.monotonic() + PROPAGATION_S
         while (found := self._executor.observe()).hidden_topics:

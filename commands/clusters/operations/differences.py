@@ -1,4 +1,4 @@
-"""`barnabas cluster differences`: prints the records in which a partition's replicas differ, with one row for each
+"""`barnabas cluster differences`: prints the records that differ between a partition's replicas, with one row for each
 variant of a record.
 """
 
@@ -73,7 +73,7 @@ def run(options: argparse.Namespace) -> int:
 
 
 def select_reports(client: Client, reported: ReportedDifferences, names: Sequence[str]) -> Reports:
-    """Selects the brokers' reports about differing replicas, for the partitions in `names`.
+    """Returns the differences between replicas that brokers have reported for the partitions in `names`.
 
     An empty `names` selects all partitions. Warns about brokers that did not respond, or that cannot compare replicas.
     """

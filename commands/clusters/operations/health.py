@@ -1,8 +1,8 @@
 """`barnabas cluster health`: prints a one-line summary of the cluster's health, and sets the exit code for scripts.
 
 If the user may not describe the quorum, the disks or some topics, the command checks what it can. In the JSON output,
-`hidden_topics` counts the topics that the user may not describe. It is null if the user may not describe the cluster.
-`under_min_isr` is null if the user may not read the topics' min.insync.replicas.
+`hidden_topics` counts the topics that the user may not describe. The count is null if the user lacks Describe on the
+cluster itself. `under_min_isr` is null if the user may not read the topics' min.insync.replicas.
 """
 
 from __future__ import annotations
@@ -100,7 +100,8 @@ def health(client: Client) -> Row:
 
 
 def _cluster_files(client: Client, brokers: Collection[int]) -> list[ApplyStatus]:
-    """Asks each broker whether its cluster file is applied. If `brokers` is empty, asks the bootstrap server."""
+    """Asks each broker whether the cluster file (see `barnabas apply`) is applied. If `brokers` is empty, asks the
+    bootstrap server."""
 
     def describe(broker: int) -> ApplyStatus | None:
         with client.timeout(BROKER_TIMEOUT_S), suppress(UnreachableError):  # The other checks report that.
@@ -111,9 +112,10 @@ def _cluster_files(client: Client, brokers: Collection[int]) -> list[ApplyStatus
 
 
 def _await_cluster_files(client: Client, unreachable: Set[int]) -> list[ApplyStatus]:
-    """Waits until a new cluster has applied its cluster file, or the API timeout passes. Returns the brokers' statuses.
+    """Waits until a new cluster has applied its cluster file (see `barnabas apply`), or the API timeout passes. Returns
+    the brokers' statuses.
 
-    Scripts use `cluster health` to wait for a new cluster, and those scripts need the declared topics to exist.
+    Scripts use `cluster health` to wait for a new cluster, and those scripts need the topics that the file declares.
     """
     client.warn(f"the cluster file is not applied yet; waiting for up to {client.api_timeout_s:g} s")
     deadline_s = time.monotonic() + client.api_timeout_s
@@ -139,7 +141,7 @@ def _directories(client: Client, nodes: Collection[int]) -> tuple[list[Directory
 def _count_under_min_isr(client: Client, topics: Collection[Topic]) -> int | None:
     """Counts the partitions that have fewer in-sync replicas than min.insync.replicas.
 
-    Returns None if the user may not read that setting. `cluster health` then still reports these partitions, in its
+    Returns None if the user may not read that setting. Even then, `cluster health` includes these partitions in its
     separate count of out-of-sync partitions.
     """
     lacking = [topic for topic in topics if any(len(each.isr) < len(each.replicas) for each in topic.partitions)]

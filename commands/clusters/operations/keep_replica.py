@@ -1,5 +1,5 @@
 """`barnabas cluster keep-replica`: repairs a partition whose replicas hold different records, by keeping one replica
-and copying it to the other brokers.
+and copying its log to the other brokers.
 
 `admin/replica_sides.py` plans each partition's repair from the brokers' current reports, so running the command again
 resumes an interrupted repair. `replica_copies.py` carries the plans out.
@@ -170,8 +170,8 @@ class _Planner:
         """Whether `broker` must delete its old log of the partition to make room for a copy of the chosen replica.
 
         `size` is the space needed in bytes. It covers this copy, plus the copies already planned in the same log
-        directory. Deleting the old log requires --discard, and a broker whose release supports that option. Raises
-        CannotKeepError if there is no room and the old log cannot be deleted.
+        directory. The old log may be deleted only with --discard, and only if the broker's release supports that
+        option. Raises CannotKeepError if there is no room and the old log cannot be deleted.
         """
         if reply.usable_bytes is None or size <= reply.usable_bytes:
             return False
@@ -214,7 +214,8 @@ def _wait_until_equal(client: Client, resolved: Mapping[TopicPartition, int], at
 
     After a repair, the brokers need time to compare the replicas again. Meanwhile they may still report a difference,
     at that offset or a later one. Their reports change as the comparison advances. If the reports stop changing for a
-    while, this function gives up. It then records a failure in `attempts` for each partition that is still reported.
+    while, this function gives up. It then records a failure in `attempts` for each partition whose replicas are still
+    reported to differ.
     """
     rows: list[ReplicaDifference] = []
     changed_s, line_due_s = 0.0, time.monotonic() + LINE_INTERVAL_S

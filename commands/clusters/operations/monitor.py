@@ -1,4 +1,4 @@
-"""Waits for replica moves, and shows their progress or the reason why they make none."""
+"""Waits for replica moves, and shows their progress or why they are stalled."""
 
 from __future__ import annotations
 
@@ -25,9 +25,8 @@ FIRST_POLL_S: Final = 0.05
 REPORT_S: Final = 60.0
 BROKER_TIMEOUT_S: Final = 5.0
 FULL_DISK_S: Final = 30.0
-"""How long a replica move may be stalled by a full disk before the command fails. Retention or deleted replicas may
-free space.
-"""
+"""How long a replica move may be stalled by a full disk before the command fails. During that time, retention or the
+deletion of other replicas may free space."""
 
 
 def say(text: str) -> None:

@@ -73,8 +73,8 @@ def _plan(client: Client, found: Observation, options: argparse.Namespace) -> Mo
 
 
 def _unrelieved(after: Layout) -> list[tuple[int, str]]:
-    """Returns (broker, path) for each log directory that is full now, and would still be above its disk limit after the
-    planned moves. `after` is the replica layout after those moves.
+    """Returns (broker, path) for each log directory that is full now, and whose disk would still exceed the usage limit
+    after the planned moves. `after` is the replica layout after those moves.
 
     A directory is left out if it is cordoned, or would have no replicas.
     """

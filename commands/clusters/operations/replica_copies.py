@@ -2,9 +2,10 @@
 
 The partition's replicas hold different records, and the user has chosen the replica to keep. The steps are:
 
-1. The chosen replica becomes the leader. Every broker is told of the choice, because it affects the backup.
-2. For a tiered topic, the leader sets aside those of its records that tiered storage lacks. Local retention resumes
-   after the repair, and would otherwise delete them.
+1. The chosen replica becomes the leader. Every broker is told of the choice, because the backup must hold the chosen
+   replica's records.
+2. For a tiered topic, the leader saves a copy of any records that tiered storage lacks. Local retention resumes after
+   the repair, and these records would otherwise be lost.
 3. The differing replicas copy the leader's log. Each keeps its old log beside the copy (`broker/repair/recopy.py`).
 4. A replica without room for both logs is instead removed from the partition, which deletes its old log. It is then
    added again.
@@ -55,7 +56,7 @@ class PartitionWork(NamedTuple):
     plan: KeepPlan
     source: RecopyReply
     stores_choices: dict[int, bool]
-    """For each running broker, by id: whether it is able to store the user's choice of the replica to keep."""
+    """For each running broker, by id: whether it is able to store which replica the user chose to keep."""
     may_discard: bool
     discarded: list[int]
     """The brokers that must delete their old log before copying, because they have no room for both logs."""
@@ -98,7 +99,7 @@ def build_call(topic_id: Uuid, partition: Partition, offset: int) -> RecopyLog:
 def keep_side(client: Client, work: PartitionWork) -> Iterator[Row]:
     """Makes a partition's differing replicas copy the replica that the user chose to keep.
 
-    Yields a result row for each broker. After a failure, the chosen replica stays the preferred leader, so that
+    Yields a result row for each broker. If this function fails, the chosen replica stays the preferred leader, so that
     consumers keep reading from it.
     """
     is_reordered = work.plan.order != work.before.replicas
@@ -125,8 +126,8 @@ def _discard_logs(client: Client, work: PartitionWork) -> None:
 
     All these replicas are removed before any is added again. The reason is tiered storage. While any replica differs
     from the leader, uploads are paused and the leader's local log cannot shrink. If the replicas were handled one at a
-    time, the first would return while the others still differ. It would have to copy the leader's whole local log, and
-    might not have room for that.
+    time, the first replica would be added again while the others still differ. That replica would have to copy the
+    leader's whole local log, and might not have room for that.
     """
     name, replicas = work.name, work.before.replicas
     remaining = [each for each in work.plan.order if each not in work.discarded]
@@ -228,7 +229,7 @@ def _copy(client: Client, work: PartitionWork, broker: int) -> RecopyReply:
     """Makes `broker` copy the chosen replica's log, and waits for the result.
 
     `broker` may also be the broker that holds the chosen replica. Instead of copying, it then looks for records that
-    tiered storage lacks, and saves them in a stray log.
+    tiered storage lacks, and saves them in a separate folder (a stray log).
 
     An election or a restart aborts a copy, so a failed attempt is retried.
     """

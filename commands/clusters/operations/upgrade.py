@@ -51,7 +51,7 @@ def _features_by_broker(client: Client) -> dict[int, dict[str, Feature]]:
 
 
 def _common_features(by_broker: Mapping[int, Mapping[str, Feature]]) -> dict[str, Feature]:
-    """Returns the features that all brokers know, with the highest level that all support."""
+    """Returns the features that all brokers know, each with the highest level that all brokers support."""
     first, *_ = everyone = list(by_broker.values())
     return {
         name: feature._replace(
@@ -65,7 +65,7 @@ def _common_features(by_broker: Mapping[int, Mapping[str, Feature]]) -> dict[str
 def _explain(
     by_broker: Mapping[int, Mapping[str, Feature]], wanted: Mapping[str, int], *, is_explicit: bool
 ) -> list[str]:
-    """Returns messages that explain why feature levels were not raised, such as a broker with an older release.
+    """Returns messages that explain why feature levels were not raised. For example, a broker may run an older release.
 
     Only running brokers are considered. If a controller or a fenced broker is too old, the active controller rejects
     the upgrade with its own explanation.
@@ -93,7 +93,7 @@ def _explain(
 
 
 def _highest(features: Mapping[str, Feature]) -> dict[str, int]:
-    """Returns the highest supported level of each feature whose level can be raised, by feature name.
+    """Finds the features whose level can be raised, and maps each feature's name to its highest supported level.
 
     metadata.version comes first, because other features depend on it. kraft.version is left out: it changes how the
     quorum stores its voters, so the user must name it explicitly.

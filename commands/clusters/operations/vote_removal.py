@@ -1,4 +1,4 @@
-"""Takes the controllers that are being decommissioned out of the quorum's voters."""
+"""Removes controllers from the quorum's voters during a decommission."""
 
 from __future__ import annotations
 
@@ -82,7 +82,8 @@ class VoteRemoval:
         self.note_voters(watch_for_rejoining(self._client, self._watched))
 
     def note_voters(self, voters: Collection[int]) -> None:
-        """Records that some of the nodes being decommissioned are voters again, and so no longer count as removed.
+        """Records that some nodes have rejoined the voters during their decommission, and so no longer count as
+        removed.
 
         `voters` holds the ids of those nodes. Ids in `kept` are ignored, because these nodes were meant to stay voters.
         """

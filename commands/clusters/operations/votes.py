@@ -62,7 +62,7 @@ def watch_for_rejoining(client: Client, nodes: Set[int]) -> set[int]:
     """Watches the quorum for a few seconds after `nodes` were removed from its voters. Returns the nodes that have
     become voters again.
 
-    A removed controller makes itself a voter again if it has auto-join enabled. Watching is needed when that setting
+    A removed controller makes itself a voter again if it has auto-join enabled. Call this function when that setting
     cannot be read. For example, a client that is connected to brokers cannot read a dedicated controller's settings.
     """
     rejoined: set[int] = set()
@@ -75,7 +75,7 @@ def watch_for_rejoining(client: Client, nodes: Set[int]) -> set[int]:
 
 
 def joins_automatically(client: Client, node: int) -> bool | None:
-    """Whether the node has controller.quorum.auto.join.enable set. Returns None if the node cannot be asked."""
+    """Whether controller.quorum.auto.join.enable is true on the node. Returns None if the node cannot be asked."""
     value = _read_setting(client, node, AUTO_JOIN)
     return None if value is None else value == "true"
 

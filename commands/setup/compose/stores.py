@@ -1,4 +1,5 @@
-"""Creates the CA and the key stores. It never replaces a CA, because clients have copies of its certificate."""
+"""Creates a certificate authority (CA) and the key stores. An existing CA is never replaced, because clients have
+copies of its certificate."""
 
 from __future__ import annotations
 
@@ -20,7 +21,7 @@ from protocol.extensions.forecast_status import EXPIRES_SOON_MS
 _SCRIPT_CA_NAME: Final = "Our own authority"
 """The common name of the CAs that ops/certificates.sh creates.
 
-That script does not store the CA's certificate in the CA's key file. So if the certificate is lost, it is built again
+That script does not store the CA's certificate in the CA's key file. So if the certificate is lost, a new one is built
 from the key and this name.
 """
 
@@ -45,7 +46,7 @@ def write_stores(folder: Path, key_file: Path, hosts_by_name: Mapping[str, Seque
 
 
 def _renew(store: Path, ca: x509.Certificate, key_file: Path) -> None:
-    """Gives a key store a new certificate, unless its current certificate is valid for as long as the CA's.
+    """Gives a key store a new certificate, if its current certificate expires before the CA's certificate.
 
     The new certificate is valid for 100 years, so nobody has to remember to renew it later.
     """

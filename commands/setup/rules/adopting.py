@@ -12,7 +12,8 @@ from common.quantities import size_text
 
 
 class SourceCluster(NamedTuple):
-    """The cluster to which the data folder of `init --adopt` belongs, according to that folder's metadata log."""
+    """The cluster whose data folder `init --adopt` is about to take over, as described by that folder's metadata
+    log."""
 
     voters: Set[int]
     directory_counts: Mapping[int, int]
@@ -25,10 +26,10 @@ class CopyTarget(NamedTuple):
     free_bytes: int
     is_inside_source: bool = False
     is_occupied: bool = False
-    """Whether the target folder has contents, or is a mount point or a link.
+    """Whether the target folder contains anything, is a mount point, or is a link.
 
-    `init --adopt` copies the data under a temporary name, and then renames the copy to the target. That rename cannot
-    replace such a folder.
+    `init --adopt` copies the data under a temporary name, and then renames the copy to the target. The rename would
+    fail in each of these cases.
     """
 
 

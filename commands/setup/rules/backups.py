@@ -27,7 +27,7 @@ URL_KEY: Final = "barnabas.backup.url"
 
 
 class StoreState(NamedTuple):
-    """What a backup's object store reveals about whether a cluster key names an outdated backup.
+    """Any signs, read from the object store, that a cluster key file names an outdated backup.
 
     There are two signs of an outdated backup: the backup needs a different secret than the key has, or the backup has
     moved. An unreadable store shows neither sign, because an outage does not prove that the backup is outdated.

@@ -1,4 +1,4 @@
-"""Decides whether `cluster grow` may run, and which nodes it makes voters of the KRaft quorum."""
+"""Decides whether `cluster grow` may run, and which nodes should become voters of the KRaft quorum."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ class Minimum(NamedTuple):
 def check_nodes(cluster: Membership, local_id: int | None) -> None:
     """Raises SetupError unless the cluster can grow: it needs a quorum and at least three nodes, all running.
 
-    `local_id` is the id of the node on this machine, the only node whose server.properties this command can change.
+    `local_id` is the id of the node on this machine. `cluster grow` can change only that node's server.properties.
     """
     if not cluster.votes.voters:
         raise SetupError("this cluster has no KRaft quorum: use `barnabas cluster reassign --replicas 3`")
@@ -65,7 +65,8 @@ def check_nodes(cluster: Membership, local_id: int | None) -> None:
 
 
 def find_low_defaults(member: Member) -> dict[str, str]:
-    """Returns the replication settings whose values a node must increase, so that new topics get three replicas."""
+    """Returns the replication settings that are too low on a node, each with the value that a cluster with three
+    replicas needs."""
     wanted = build_replication_settings(REPLICAS)
     return {key: value for key, value in wanted.items() if int(member.settings.get(key) or value) < int(value)}
 

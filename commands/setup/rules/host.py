@@ -1,6 +1,6 @@
 """The states of a host, and what `init` may do in each.
 
-Each command takes a host through these states:
+The commands move a host through the states as follows:
 
     init              EMPTY -> FOUNDING -> SET_UP
     join              EMPTY -> INCOMPLETE -> WITHOUT_DATA -> SET_UP
@@ -30,9 +30,9 @@ from storage.checkpoints import MetaProperties
 class HostState(Enum):
     EMPTY = auto()
     FOUNDING = auto()
-    """`init` has begun to set up a new cluster, which has never run."""
+    """`init` has begun to set up a new cluster. The cluster has not run yet."""
     INCOMPLETE = auto()
-    """The host belongs to a cluster, and lacks its key or its server.properties."""
+    """The host belongs to a cluster, but lacks the cluster key or its server.properties."""
     WITHOUT_DATA = auto()
     RESTORING = auto()
     """The host's data comes from an `init --restore` that has not finished."""
@@ -72,8 +72,8 @@ class Host(NamedTuple):
 
 
 def require_node(installation: Installation, host: Host, address: str) -> NodeSpec:
-    """Returns the host's existing node when `init` is run again. Raises SetupError if the node's cluster key, settings
-    or data are missing.
+    """Returns the host's existing node, for a repeated run of `init`. Raises SetupError if the node's cluster key,
+    settings or data are missing.
     """
     if not host.has_key:
         lost = str(installation.key)
@@ -139,7 +139,7 @@ def advise_moving_away(installation: Installation, folders: Sequence[Path]) -> s
 
 
 def check_cluster_is_lost(responding: Sequence[str]) -> None:
-    """Raises SetupError if any node of the cluster to restore still responds, because a restore would then split the
+    """Raises SetupError if any node of the supposedly lost cluster still responds. A restore would then split the
     cluster.
 
     `responding` has the addresses of the nodes that have responded.

@@ -29,10 +29,10 @@ def check_own_data(node: NodeSpec, identity: MetaProperties, cluster_id: str) ->
 
 
 def check_id(node: NodeSpec, cluster: Membership, *, is_running: bool, has_data: bool) -> None:
-    """Raises SetupError if the node cannot join with its id.
+    """Raises SetupError if the node cannot join the cluster under its node id.
 
-    For example, another machine may be running with that id. `is_running` and `has_data` describe the node on this
-    host.
+    For example, another machine may be running a node with that id. `is_running` and `has_data` describe the node on
+    this host.
     """
     registered = cluster.members.get(node.id)
     is_this_node = is_running and (
@@ -57,7 +57,7 @@ def check_same_history(
     """Raises SetupError if the node's data is from before the cluster was restored.
 
     Such a node can never join. The cluster id does not reveal the problem, because a restore keeps that id. But a
-    restore changes the cluster's generation, a setting that identifies the latest restore.
+    restore changes the cluster's generation setting, which holds the id of the latest restore.
 
     `generation` is that setting's value in the node's metadata log, or None if the node has no metadata yet.
     """
@@ -75,7 +75,7 @@ def check_remaining_disks(
     """Checks a node that has lost its metadata log, but still has partitions in the log directories `folders`.
 
     Raises SetupError if the node is not a member of the cluster. That happens if the node was removed, or if the
-    cluster was restored without it. In both cases, its partitions are outdated.
+    cluster was restored without it. In both cases, the node's partitions are outdated.
     """
     if folders and node_id not in cluster.members:
         raise SetupError(

@@ -77,8 +77,8 @@ def check_can_create_key(state: HostState) -> None:
     """Raises SetupError unless this host is fully set up. `replace-key` checks this before it creates a new cluster
     key.
 
-    The command changes the cluster's passwords, and then restarts this host's node before any other. So this node must
-    be able to start.
+    `replace-key` changes the cluster's passwords, and then restarts this host's node before any other. So this node
+    must be able to start.
     """
     if state is not HostState.SET_UP:
         raise SetupError(

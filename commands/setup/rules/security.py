@@ -1,4 +1,4 @@
-"""Finds the keys in a `--settings` file that would override the security settings that `init` and `join` generate.
+"""Finds the keys with which a `--settings` file would override the security settings from `init` and `join`.
 
 What happens to these keys depends on the file:
 
@@ -31,8 +31,8 @@ _CERTIFICATE_KEYS: Final = (
     "ssl.principal.mapping.rules",
     "ssl.truststore.",
 )
-"""The prefixes of the settings that affect certificate logins. The nodes and the administrator log in with
-certificates.
+"""The prefixes of the settings that affect authentication with TLS certificates. The nodes and the administrator log in
+with certificates.
 """
 _PROTECTED_PREFIXES: Final = (
     authorizer.ALLOW_EVERYONE,
@@ -58,8 +58,8 @@ def is_node_file(names: Collection[str]) -> bool:
 def find_overriding_keys(settings: ClusterSettings, given: Mapping[str, str]) -> list[str]:
     """Returns the keys in `given` that would change the node's authorizer, logins or quorum.
 
-    `settings` has the node's current values. A value is None if it is a secret that the cluster did not reveal. A new
-    value for such a secret cannot be compared, and does not count as a change.
+    `settings` has the node's current values. In `settings`, None stands for a secret that the cluster did not reveal. A
+    new value for such a secret cannot be compared, and does not count as a change.
     """
     return [
         name

@@ -30,8 +30,8 @@ def adapt_settings(
     - A missing setting gets the generated value. Retention and durability settings stay missing, because the user may
       have removed them on purpose.
 
-    A node that was set up by hand is treated differently. Its settings for other listeners are dropped, and so are its
-    security settings. All cluster settings in `generated` are then added, and replace any reported values.
+    Different rules apply if the reporting node was set up by hand. Its settings for other listeners are dropped, and so
+    are its security settings. All cluster settings in `generated` are then added, and replace any reported values.
     """
     settings = {
         name: value
@@ -59,7 +59,8 @@ def build_new_file(generated: Mapping[str, str], carried: ClusterSettings) -> di
 
 
 def complete_old_file(present: Mapping[str, str], carried: ClusterSettings) -> dict[str, str | None]:
-    """Merges a node's server.properties from before a restore (`present`) with the cluster's settings (`carried`).
+    """Merges the cluster's settings (`carried`) with the server.properties (`present`) that a node had before a
+    restore.
 
     If both have a key, the file's value normally wins. For a retention or durability setting, the safer of the two
     values wins, such as the longer retention.
@@ -82,7 +83,7 @@ def select_common(nodes: Mapping[int, ClusterSettings]) -> dict[str, str | None]
 def find_reserved(given: Collection[str], generated: Collection[str]) -> list[str]:
     """Returns the keys in `given` that users may not set, because the setup command chooses their values.
 
-    Such keys occur if the file given with `--settings` is another node's whole server.properties.
+    `given` has such keys if the user passes another node's whole server.properties as `--settings`.
     """
     scopes = {name: _find_scope(name) for name in given}
     chosen = {CLUSTER_ID_KEY, *NODE_KEYS, *(["cordoned.log.dirs"] if is_node_file(given) else [])}

@@ -43,7 +43,7 @@ def no_context(context: RequestContext) -> Mapping[str, Any]:
 def wait_until(is_shown: Callable[[], object]) -> None:
     """Waits briefly until `is_shown()` reports that a change has reached the brokers.
 
-    Without this wait, the page after a form could still show the old state.
+    Without this wait, the page that follows a submitted form could still show the old state.
     """
     until_s = time.monotonic() + SPREAD_S
     try:

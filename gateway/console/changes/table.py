@@ -1,4 +1,4 @@
-"""The table of all forms in the console, such as the one that creates a topic."""
+"""Lists all of the console's forms, such as the form that creates a topic."""
 
 from __future__ import annotations
 

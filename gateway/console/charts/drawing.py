@@ -15,9 +15,9 @@ from common.quantities import duration_text, size_text
 
 SPAN_MS_MIN: Final = 2000
 GAP_MS: Final = 30_000
-"""The longest time between two polls of the cluster that a live chart still connects with a line.
+"""A live chart connects two polls of the cluster with a line only if they are at most this far apart.
 
-If two polls are further apart, the console had paused its polling, and the chart shows a gap.
+A longer interval means that the console paused its polling, so the chart shows a gap.
 """
 MARK_WIDTH_MIN: Final = 0.6
 """The minimum width of a shaded span in a chart.
@@ -33,7 +33,7 @@ _LONG_NUMBER: Final = re.compile(r"\d+(?:,\d{3})+")
 
 
 class Moment(NamedTuple):
-    """One time interval of a chart. It lists the brokers that were down or recorded no data during the interval."""
+    """One time interval of a chart, with the brokers that were down or recorded no data during that interval."""
 
     at_ms: int
     """The start time of this interval."""
@@ -251,7 +251,7 @@ def name_brokers(brokers: Iterable[int]) -> str:
 
 
 def ceiling(value: float) -> int:
-    """Returns the maximum of a y axis: the next round number above `value`.
+    """Returns the value at the top of a y axis: the next round number above `value`.
 
     The number is even, so that the middle label is an integer.
     """

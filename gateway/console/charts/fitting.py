@@ -1,4 +1,4 @@
-"""Chooses the time range that a page's charts show, so that the data fills their width. Pure."""
+"""Chooses the time range that a page's charts show, so that the data fills each chart's width. Pure."""
 
 from __future__ import annotations
 

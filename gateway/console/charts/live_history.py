@@ -1,4 +1,6 @@
-"""Keeps the last few minutes of the console's own polls of the cluster, for live charts. Pure."""
+"""Keeps the data for the live charts: the results of the console's polls of the cluster in the last few minutes. This
+module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -57,7 +59,7 @@ class Point(NamedTuple):
 def append_sample(
     points: Sequence[Point], at_s: float, rates: Rates, size: int | None, silent_brokers: Iterable[int] = ()
 ) -> tuple[Point, ...]:
-    """Returns the chart points with a new point for the poll at the time `at_s`.
+    """Returns `points` plus a new chart point for the poll at the time `at_s`.
 
     Points that are too old are dropped.
     """

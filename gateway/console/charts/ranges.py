@@ -20,7 +20,7 @@ class HistoryExtent(NamedTuple):
     """How far back the brokers' time series go, and where they end."""
 
     samples: int
-    """The length of the time series that the brokers have recorded, counted in sampling intervals."""
+    """How many sampling intervals the brokers' recorded time series cover."""
     end_ms: int
     interval_ms: int
 
@@ -38,13 +38,13 @@ _WINDOW: Final = re.compile(r"([0-9]{1,14})-([0-9]{1,14})")
 
 
 def choose_range(text: str, extent: HistoryExtent | None, *, has_live: bool) -> tuple[str, TimeRange | None]:
-    """Parses the URL's `range` parameter, and returns the name of the range and its `TimeRange`.
+    """Parses the URL's `range` parameter, and returns the range's name and `TimeRange`.
 
     The `TimeRange` is None for live charts, which show the console's own polls of the cluster. The default range is a
     day, or less for a new cluster.
 
     The user may choose "week" although the brokers have recorded at most a day. The result then has the name "week",
-    but the `TimeRange` of a day. A day covers all the recorded data, and has a higher resolution than a week.
+    but the `TimeRange` of a day. That `TimeRange` covers all the recorded data, at a higher resolution.
     """
     if extent is None or (has_live and text == LIVE):
         return LIVE, None

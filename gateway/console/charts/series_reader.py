@@ -1,4 +1,4 @@
-"""Fetches the brokers' time series for one user's charts, and caches them until the brokers take a new sample."""
+"""Fetches the brokers' time series for a console user's charts. They are cached until the brokers' next sample."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ class StoredCharts(NamedTuple):
     notes: tuple[str, ...]
     version: str
     is_shortened: bool = False
-    """Whether the charts begin later than the requested time range, because there is no earlier data."""
+    """Whether the charts omit the start of the requested time range, because there is no earlier data."""
 
 
 class _Answers(NamedTuple):

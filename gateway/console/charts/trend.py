@@ -1,8 +1,8 @@
-"""Decides whether a group's lag has grown or shrunk over the last minutes. Pure.
+"""Decides whether a group's lag has grown or shrunk over the last few minutes. Does no I/O.
 
 The lag of a healthy group rises between commits, and drops at each commit, so two single values say little. This module
 compares the first part of the period with the last part. The lag is growing only if every value in the last part is
-above every value in the first part. It is shrinking only if every value is below.
+above every value in the first part. The lag is shrinking only in the opposite case.
 """
 
 from __future__ import annotations

@@ -15,7 +15,7 @@ from client.errors import ClientError
 STEP: Final = 100
 """The initial number of offsets to scan per partition in one step.
 
-`reading.py` adapts the number to how long the steps take.
+`reading.py` adjusts this number according to the duration of the steps.
 """
 _FORM: Final = re.compile(
     r"([bfl])\.(\d{1,9})\.((?>(?:\d{1,9}-\d{1,18}-\d{1,18}(?:_(?=\d)|(?!\d)))*))(?:\.([0-9a-f]{32}))?", re.ASCII

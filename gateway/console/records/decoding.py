@@ -13,7 +13,8 @@ from protocol.records.record import Record
 
 
 class Json(DecodedJson):
-    """A key or value that has been decoded into JSON. The stored bytes are kept too, because pages show both."""
+    """A key or value that has been decoded into JSON. The stored bytes are kept too, because the console shows both
+    forms."""
 
     stored: bytes
 
@@ -27,11 +28,11 @@ class Json(DecodedJson):
 
 
 def for_copy(data: bytes | None) -> bytes | None:
-    """Returns the bytes with which to prefill the produce form when the user copies a key or value.
+    """Returns the bytes with which to prefill the produce form when the user copies a record's key or value.
 
     Normally this is `data` itself. The exception is a Protobuf message that was decoded to JSON. A Protobuf schema can
-    define several message types, and the encoder assumes the first type. For a message of any other type, the JSON gets
-    an `@type` field, so that the copy keeps the original's type.
+    define several message types, and JSON is encoded as the first type by default. For a message of any other type, the
+    JSON gets an `@type` field, so that the copy keeps the original's type.
     """
     return data.decoded.json_with_message if isinstance(data, Json) else data
 

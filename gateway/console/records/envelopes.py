@@ -14,7 +14,7 @@ from gateway.console.records.json_paths import NOT_JSON
 
 _OPERATIONS: Final = {"c": "insert", "u": "update", "d": "delete", "r": "snapshot", "t": "truncate", "m": "message"}
 _ROWS: Final = {"d": "before", "t": "source", "m": "message"}
-"""Maps a Debezium operation code to the event field that the list of records shows.
+"""Says, for a Debezium operation code, which field of the event to show in the console's record list.
 
 For all other operations, the list shows the field `after`.
 """

@@ -1,4 +1,4 @@
-"""Fetches the partitions of one topic with short timeouts, because a user is waiting for the page."""
+"""Fetches records from one topic. The timeouts are short, because a user is waiting for the page."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.records.fetched import Fetched
 
 FETCH_CONFIG: Final = FetchConfig(max_wait_ms=0, max_bytes=8 << 20, partition_bytes=1 << 20)
-"""The console's fetch settings. It reads only records that already exist, so brokers need not wait."""
+"""The console's fetch settings. The console reads only records that already exist, so brokers need not wait."""
 TIMEOUT_S: Final = 8.0
 """How long a fetch may go without receiving any data before it fails with an error."""
 

@@ -30,12 +30,12 @@ class TopicSchema(NamedTuple):
     part: str
     schema: Schema
     subject: str | None
-    """The schema's subject. None if the topic has no subject, and the schema was taken from a record."""
+    """The schema's subject. None if the schema was taken from a record, because the topic has no subject."""
     schema_id: int | str
     message: str | None = None
 
     def fill(self) -> dict[str, str]:
-        """Returns the produce form's initial field values for this schema, including an example key or value."""
+        """Returns the values that prefill the *Produce* form with this schema, and with an example key or value."""
         try:
             example = msgspec.json.format(json_values.dump(example_of(self.schema, self.message)), indent=2).decode()
         except InvalidValueError:

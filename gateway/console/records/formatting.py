@@ -20,7 +20,7 @@ _INNER_KEYS: Final = ("int32", "int64", "uuid")
 
 
 class Formats(NamedTuple):
-    """The formats chosen for keys, values and headers, by their names in `admin.formats`.
+    """The formats chosen for keys, values and headers. Each field holds the name of a format from `admin.formats`.
 
     An empty name means that no format was chosen. The data is then decoded by its schema if it has one, and otherwise
     shown as stored.

@@ -25,7 +25,8 @@ position back to the log end. So the view shows only the records that arrive fro
 def follow_ends(
     client: Client, topic: str, spans: Mapping[int, Span], partitions: Collection[int]
 ) -> tuple[dict[int, Span], list[int]]:
-    """Extends each partition's unread range to the current end of its log. A new partition is read from its start.
+    """Extends each partition's unread range to the current end of its log. If a partition is not in `spans` yet, its
+    range begins at the log start offset.
 
     Returns (unread range by partition number, truncated partitions). A partition counts as truncated if its log now
     ends before the read position.

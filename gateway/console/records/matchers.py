@@ -1,4 +1,4 @@
-"""Searches bytes for a text or a regular expression. `conditions.py` has the search by JSON fields. Pure.
+"""Searches bytes for a text or a regular expression. Searching by JSON fields is in `conditions.py`. Pure.
 
 Each matcher can also check a batch's undecoded bytes to rule out the whole batch. This check is many times faster than
 decoding the batch's records.

@@ -1,4 +1,4 @@
-"""Reads one page of records for the console. A search returns the matches that it finds in a short time.
+"""Reads one page of records for the console. A search runs for only a short time, and returns the matches found so far.
 
 Whenever a page leaves records out, it includes a note that tells the user.
 """
@@ -188,8 +188,8 @@ def _read_spans(
 def next_step(step: int, took_s: float) -> int:
     """Returns how many offsets per partition the next scan should cover.
 
-    The last scan covered `step` offsets and took `took_s` seconds. The number doubles after a quick scan, and halves
-    after a slow one.
+    The last scan covered `step` offsets and took `took_s` seconds. The result is twice `step` after a quick scan, and
+    half of `step` after a slow one.
     """
     if took_s < QUICK_S:
         return min(step * 2, STEP_MAX)

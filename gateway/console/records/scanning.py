@@ -29,7 +29,7 @@ class ScanResult(NamedTuple):
     next_offset: int
     """The offset at which the next scan continues. When reading backwards, this is the lowest offset scanned."""
     timestamp: int | None = None
-    """The record timestamp that the scan has reached, or None if it saw no batch."""
+    """The timestamp at the point where the scan stopped, or None if the scan read no batch."""
     log_start: int = 0
     """The partition's log start offset if retention has deleted a part of the scanned range, and otherwise 0."""
     truncated: int = 0

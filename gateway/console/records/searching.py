@@ -1,4 +1,4 @@
-"""Finds the records of a batch that match a search. Records are searched as they are shown, after decoding.
+"""Finds the records of a batch that match a search. Records are searched in the decoded form that the console shows.
 
 Nearly all batches have no match. So two cheap checks first try to rule out a whole batch, before its records are
 searched one by one. The first check searches the batch's undecoded bytes. The second searches all of the batch's keys
@@ -25,7 +25,7 @@ TEXT_MAX: Final = 1000
 PARTS: Final = ("value", "key", "headers")
 _MATCHERS: Final[dict[str, Callable[[str], Matcher]]] = {"regex": expression_matcher, "field": parse_conditions}
 _HEADER_SUFFIX: Final = HEADERS["key"].removeprefix("__key").encode()
-"""The common suffix of the two header names that carry a key's or a value's schema id."""
+"""The suffix shared by the names of two record headers: one carries the key's schema id, and the other the value's."""
 _COLUMNS: Final = {"key": itemgetter(2), "value": itemgetter(3), "headers": itemgetter(4)}
 
 

@@ -34,7 +34,10 @@ class Row(NamedTuple):
     value: Preview
     headers: int
     cells: Sequence[Preview | None] = ()
-    """The JSON fields of the record's value that the user chose as table columns. A missing field is None."""
+    """One cell for each JSON field that the user chose as a table column.
+
+    A cell is None if the record's value lacks that field.
+    """
     is_transactional: bool = False
     size: int = 0
     """The size of the record's key, value and headers in bytes, before compression."""
@@ -87,9 +90,9 @@ def row_of(partition: int, record: Record, columns: Sequence[Path] = (), *, is_t
 def _show_content(data: bytes | None) -> Preview:
     """Returns the preview of a record's value for the list of records.
 
-    If the value is an envelope, such as a Debezium event, the preview shows only its payload. A preview is short, and
-    the start of the envelope would look the same in every row. The envelope is kept if the user has explicitly chosen a
-    format for values.
+    If the value is an envelope, such as a Debezium event, the preview shows only its payload. A preview has room only
+    for the start of the data, and the start of an envelope looks the same in every row. The envelope is shown anyway if
+    the user has explicitly chosen a format for values.
     """
     whole = shown(data, CUT)
     if not data or whole.kind != "text" or whole.format:
@@ -104,8 +107,8 @@ def shown(
 ) -> Preview:
     """Formats a key, value or header for display. With `is_spread`, text keeps its lines and JSON is pretty-printed.
 
-    Unnecessary JSON escapes are replaced by the characters that they stand for. Downloads turn this off with
-    `keeps_escapes`.
+    Unnecessary JSON escapes are replaced by the characters that they stand for. Downloads pass `keeps_escapes` to
+    prevent this replacement.
     """
     if data is None:
         return Preview("null", "null", 0)
@@ -147,7 +150,9 @@ def _escape_layout(text: str) -> str:
 
 
 def _text(data: bytes, *, is_cut: bool) -> str | None:
-    """Decodes data as text; None if it is binary. Truncated data may end inside a character."""
+    """Decodes data as text; None if it is binary. `is_cut` means that the data was truncated, so an incomplete last
+    character is ignored.
+    """
     try:
         text = data.decode()
     except UnicodeDecodeError as error:
@@ -163,7 +168,7 @@ def _escape(data: bytes) -> str:
 
 
 def _hex_dump(data: bytes) -> str:
-    """Returns a hex dump: 16 bytes per line, with the printable ones beside them."""
+    """Returns a hex dump: each line shows 16 bytes in hex, and then the same bytes as ASCII."""
     lines = []
     for at in range(0, len(data), 16):
         line = data[at : at + 16]

@@ -1,8 +1,8 @@
 """Finds the offsets at which to stop reading, when the user lists the records up to an end time.
 
 ListOffsets gives the first offset whose timestamp is at or after the end time. But timestamps are not always in order:
-producers choose their own, and a transaction marker has the time of the commit. So wanted records may follow that
-offset.
+producers choose their own, and a transaction marker has the time of the commit. So records from before the end time may
+follow that offset.
 
 The end offset is therefore moved forward in growing steps. After each step, a sample of the following records is read.
 The search stops when no record in the sample is earlier than the end time.
@@ -19,13 +19,14 @@ from gateway.console.records.fetching import range_reader
 from protocol.ids import TopicPartition
 
 LOOKAHEAD_OFFSETS: Final = 5000
-"""How many extra offsets a search reads after it has reached its end time. The partitions share this number equally.
+"""How many extra offsets a search reads after it has reached its end time. This number is divided equally among the
+partitions, but each gets at least SAMPLE_OFFSETS.
 
 Timestamps can be out of order, so the extra offsets may still hold records from before the end time. `find_ends` may
 extend the search beyond the extra offsets, as the module's docstring describes.
 """
 LOOKAHEAD_FETCHES: Final = 4
-"""Reduces LOOKAHEAD_OFFSETS for partitions with large records.
+"""A second limit, besides LOOKAHEAD_OFFSETS, on the extra offsets that a search reads. It matters for large records.
 
 In each partition, a search starts with no more extra offsets than this many fetches can read. For example, if a fetch
 returns only 10 records, the search starts with 40 extra offsets.
@@ -36,8 +37,8 @@ SAMPLE_OFFSETS: Final = 100
 def find_ends(client: Client, partitions: Collection[TopicPartition], until_ms: int) -> Offsets:
     """Returns the offset at which to stop reading each partition, for a search that ends at the time `until_ms`.
 
-    The records after that offset are expected to be later than `until_ms`, but only a sample of them is checked. Raises
-    ClientError.
+    The records after that offset are expected to have timestamps after `until_ms`, but only a sample of them is
+    checked. Raises ClientError.
     """
     ends, log_ends = offsets_since(client, partitions, until_ms)[0], offsets_at(client, partitions, LATEST)
     most = max(LOOKAHEAD_OFFSETS // max(len(partitions), 1), SAMPLE_OFFSETS)

@@ -1,4 +1,4 @@
-"""Finds the records of a page that a read_committed consumer would not receive.
+"""Finds out which records on a console page a read_committed consumer would not receive.
 
 Brokers report aborted transactions only in a read_committed fetch. So the page's transactional records are fetched a
 second time, with that isolation level.

@@ -1,1 +1,1 @@
-"""The views: functions that gather the template values of each page from the cluster. Start with `table.py`."""
+"""The views: functions that query the cluster for the values in each page's template. Start with `table.py`."""

@@ -32,7 +32,7 @@ class ChartPanel(NamedTuple):
     is_unchanged: bool = False
     is_pending: bool = False
     is_shortened: bool = False
-    """Whether the charts begin later than the requested time range, because there is no earlier data."""
+    """Whether the charts omit the start of the requested time range, because there is no earlier data."""
 
     def find_peak(self, group: GroupLag) -> int:
         """Returns a group's highest lag in the time range that the charts show.

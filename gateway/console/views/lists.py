@@ -28,8 +28,8 @@ class ListPage(NamedTuple, Generic[T]):
 def paginate(things: Iterable[T], columns: Columns[T], default: str, query: Mapping[str, str]) -> ListPage[T]:
     """Filters and sorts `things` as the URL's `query` says, and returns the requested page of the list.
 
-    `columns` are the columns that can be sorted by. The first column must be the item's name, because the query
-    parameter `q` searches that column. `default` is the default sort order.
+    `columns` are the sortable columns. The first column must be the item's name, because the query parameter `q`
+    searches that column. `default` is the default sort order.
     """
     name = next(iter(columns.values()))
     wanted = query.get("q", "").strip().lower()

@@ -1,4 +1,6 @@
-"""The parts of a share group's page: its record counts, jobs (records in the queue), settings and dead letters."""
+"""The content of the console's page for a share group: record counts, jobs (records in the queue), settings and dead
+letters.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +36,7 @@ _SETTINGS: Final = ("share.", "barnabas.share.", "errors.deadletterqueue.")
 
 class DeadCount(NamedTuple):
     letters: int | None
-    """The number of dead letters that were not replayed; None if they cannot be counted."""
+    """The number of dead letters that a user has not yet replayed; None if they cannot be counted."""
     is_whole: bool = True
     note: str = "not replayed"
 

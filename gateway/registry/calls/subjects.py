@@ -76,8 +76,8 @@ def _receipt(call: Call, schema_request: drafts.RegisterSchemaRequest, stored: V
     The whole version is returned in two cases:
 
     - The client accepts the response fields that newer registries have added.
-    - The stored metadata or rules differ from those in the request. Clients have to run the stored rules, so even an
-      old client must receive them.
+    - The stored metadata or rules differ from those in the request. Clients have to apply the stored rules to their
+      data, so even an old client must receive them.
     """
     if call.takes_new_fields or (stored.metadata, stored.rule_set) != (
         schema_request.metadata,

@@ -34,10 +34,10 @@ class Route(NamedTuple):
     mode: ExecutionMode
     answer: Callable[[Call], Any]
     shortcut: Callable[[Call], Any] | None = None
-    """A function that answers a write request without writing, if the request would change nothing.
+    """A function that answers a write request directly if the request would change nothing.
 
-    An example is the registration of an existing schema. The function returns None if a write is needed. A follower
-    registry calls the function too, and forwards the request to the leader only if the result is None.
+    An example is a request to register a schema that already exists. The function returns None if a write is needed. A
+    follower registry calls the function too, and forwards the request to the leader only if the result is None.
     """
 
 

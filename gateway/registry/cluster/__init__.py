@@ -1,1 +1,2 @@
-"""The registry's I/O: its topic, leader election, forwarding and authorization. Start with `topic.py`."""
+"""The schema registry's I/O: its topic, leader election, request forwarding and authorization. Start with
+`topic.py`."""

@@ -1,7 +1,7 @@
 """Authorizes users by their ACLs on `_schemas`: Read allows lookups, and Write also allows changes.
 
-The cluster is queried with the user's own credentials, so any authorizer works, and the registry needs no permission to
-describe ACLs.
+The registry asks the cluster for a user's permissions, using that user's own credentials. So any authorizer works, and
+the registry needs no permission to describe ACLs.
 
 There are no permissions for individual subjects, because a user with Write could bypass them by producing to `_schemas`
 directly.
@@ -49,9 +49,9 @@ class Authorizer:
         """
 
     async def check(self, user: AuthenticatedUser, changes: bool) -> None:
-        """Checks that a user may read schemas or, with `changes`, change them.
+        """Checks that a user may read schemas. If `changes` is True, checks that the user may change schemas.
 
-        Raises ApiError if not, and ClientError if the cluster is unavailable.
+        Raises ApiError if the user lacks the permission, and ClientError if the cluster is unavailable.
         """
         enough = 1 << Operation.WRITE | (0 if changes else 1 << Operation.READ)
         until_s, operations = self._known.get(user.clients, (0.0, 0))

@@ -7,8 +7,8 @@ may have elected another leader.
 
 Joining the group can be slow. The coordinator may wait for `group.initial.rebalance.delay.ms`, or until a killed
 registry's session expires. The registry's first write should not have to wait that long. So before joining, a registry
-lists the group's members. If the group is empty, or all members have this registry's own URL, the registry acts as
-leader at once.
+lists the group's members. If the group is empty, or every member has the same URL as this registry, the registry acts
+as leader at once.
 
 Two registries that start together may then both lead briefly. That is safe, because the broker appends a registry's
 batch only if the other registry has not written meanwhile (see `topic.py`).

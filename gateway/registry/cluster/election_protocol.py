@@ -1,4 +1,4 @@
-"""The Kafka group protocol `sr`, with which schema registries elect a leader. Pure.
+"""The Kafka group protocol `sr`, with which schema registries elect a leader. Does no I/O.
 
 Confluent's registry and Karapace use it too. Each member joins with its address. All members get the same assignment,
 which names the eligible member with the smallest URL.
@@ -59,7 +59,7 @@ def identity_in(metadata: bytes) -> Identity | None:
 
 
 def assign_leader(members: Mapping[str, bytes]) -> dict[str, bytes]:
-    """Chooses the leader from the members' metadata, and returns the same encoded assignment for each member."""
+    """Chooses a leader based on the members' metadata, and returns the same encoded assignment for each member."""
     known = {member: identity for member, data in members.items() if (identity := identity_in(data)) is not None}
     eligible = [member for member, identity in known.items() if identity.master_eligibility]
     leader = min(eligible, key=lambda member: known[member].url, default=None)

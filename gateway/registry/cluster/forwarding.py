@@ -1,7 +1,7 @@
 """Forwards write requests from a follower registry to the leader registry, with the user's credentials.
 
-The credentials never go to any other address. A follower that serves HTTPS verifies the leader with `ssl.truststore.*`,
-and sends no credentials to a leader without TLS.
+The credentials are sent only to the leader's address. A follower that serves HTTPS verifies the leader's certificate
+with `ssl.truststore.*`, and sends no credentials to a leader without TLS.
 """
 
 from __future__ import annotations
@@ -36,8 +36,8 @@ class Forwarder:
     def __init__(self, own: Identity, properties: Mapping[str, str]) -> None:
         """Prepares to forward requests to the leader.
 
-        If this registry serves HTTPS, the leader's certificate is verified with `ssl.truststore.*`. The listener's
-        certificate, from `ssl.keystore.*`, also serves as the client certificate.
+        If this registry serves HTTPS, the leader's certificate is verified with `ssl.truststore.*`. This registry's
+        server certificate, from `ssl.keystore.*`, also serves as the client certificate.
         """
         self._own = own
         stores = {f"{PREFIX}{key}": value for key, value in properties.items() if key.startswith("ssl.")}

@@ -4,7 +4,7 @@ Parsing a schema is slow, and must not delay the lookups on the event loop. So t
 
 - `read_lock` is for the event loop's quick lookups.
 - `_turn` is for threads that parse schemas. Request threads release it during each parse (`Store.shared`). The writer
-  thread holds it throughout (`Store.held`).
+  thread keeps it even while parsing (`Store.held`).
 
 The reader thread takes both locks to change the state.
 """
@@ -50,7 +50,7 @@ class Store:
     def __init__(self, topic: SchemasTopic, new_state: Callable[[], State], on_rejection: Callable[[], object]) -> None:
         """Creates an empty store.
 
-        The reader thread calls `on_rejection` whenever it finds an invalid record in `_schemas`. The callback can then
+        The thread that reads `_schemas` calls `on_rejection` whenever it finds an invalid record. The callback can then
         arrange to overwrite that record.
         """
         self.state = new_state()
@@ -77,7 +77,7 @@ class Store:
 
     @contextmanager
     def held(self) -> Iterator[State]:
-        """Locks the registry's state and read position for a `with` block, so that neither changes.
+        """Keeps the registry's state and its position in `_schemas` from changing during a `with` block.
 
         The block may run for a long time. It does not delay the lookups on the event loop, because they use a different
         lock.
@@ -89,8 +89,8 @@ class Store:
     def shared(self) -> Iterator[State]:
         """Locks the registry's state for a `with` block, except while the block parses or compares schemas.
 
-        That work is slow, so the lock is released meanwhile. Another thread may therefore change the state during any
-        call to the parser.
+        The lock is released during that work, because the work is slow. Another thread may therefore change the state
+        during any call to the parser.
         """
         with self._turn, self.state.parser.releasing(self._turn):
             yield self.state

@@ -5,7 +5,8 @@ since. Kafka's idempotent producer provides this compare-and-set, because all Ba
 
 Suppose that the last record that a registry has read has the sequence number 7. The registry then sends its batch with
 the sequence number 8. If another registry has written meanwhile, 8 is already taken, and the broker rejects the batch
-or ignores it as a duplicate. So a former leader cannot write from an outdated state, however long it was paused.
+or ignores it as a duplicate. So a registry that was formerly the leader cannot write from an outdated state, however
+long it was paused.
 """
 
 from __future__ import annotations

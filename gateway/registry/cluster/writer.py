@@ -1,4 +1,4 @@
-"""Writes changes of the registry to its topic. It runs on one thread, so a registry makes one change at a time.
+"""Writes a registry's changes to the schemas topic. The writer has one thread, so it makes one change at a time.
 
 The writer reads the topic to its end, computes the change from that state, and appends the records. The client gets its
 response once the records have been read back. If another Barnabas registry has written meanwhile, the broker rejects
@@ -29,7 +29,7 @@ from protocol.records.record import Record, increment_sequence
 T = TypeVar("T")
 
 BATCH_BYTES: Final = 256 << 10
-"""The largest batch to write. Larger changes are split, so that they fit the topic's `max.message.bytes`."""
+"""The size limit of a record batch. Larger changes are split, so that they fit the topic's `max.message.bytes`."""
 PAUSE_S: Final = 0.01
 _NOOP: Final = encode_key(Key(keytype=NOOP))
 
@@ -74,8 +74,8 @@ class Writer:
         False means that they conflicted with a write of another registry.
 
         `position` is how far the topic had been read when the changes were computed. While this method runs, the reader
-        thread appends each record that it reads from the topic to `seen`. The method finds the writes of other
-        registries there.
+        thread appends each record that it reads from the topic to `seen`. This method searches `seen` for the writes of
+        other registries.
         """
         for batch in _batches(changes):
             offset = self._topic.append(batch, position.sequence)

@@ -133,7 +133,7 @@ C = TypeVar("C", Metadata, RuleSet)
 
 
 def merge_layers(*layers: C | None) -> C | None:
-    """Merges metadata or rule sets, with later ones overriding earlier ones. None if all are None."""
+    """Merges metadata or rule sets, with later layers overriding earlier ones. Returns None if every layer is None."""
     merged = None
     for layer in layers:
         if layer is not None:

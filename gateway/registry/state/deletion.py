@@ -44,7 +44,8 @@ def check_writable(state: State, scope: str) -> None:
 
 
 def check_unreferenced(state: State, versions: Sequence[Version], with_deleted: bool) -> None:
-    """Raises ApiError if a schema that is not in `versions` references one of `versions`."""
+    """Raises ApiError if any of `versions` is referenced by another schema. References among `versions` do not
+    count."""
     going = {(each.subject, each.version) for each in versions}
     for version in versions:
         for other in state.referrers(version, with_deleted):
@@ -59,7 +60,8 @@ def check_unreferenced(state: State, versions: Sequence[Version], with_deleted: 
 def erase_records(state: State, versions: Sequence[Version]) -> list[TopicRecord]:
     """Returns the `_schemas` records that delete `versions` permanently.
 
-    The newest version comes first, because it may refer to an older one.
+    The first record preserves the highest used ids. The versions are then deleted newest first, because a version may
+    refer to an older one.
     """
     if not versions:
         return []

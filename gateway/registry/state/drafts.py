@@ -82,9 +82,9 @@ class Draft:
             self.version = replace(raw, schema=self._normalized, references=tuple(references) or None)
 
     def inheriting(self) -> Version:
-        """Returns the submitted schema as a `Version`, with the metadata and rules that it inherits.
+        """Returns the submitted schema as a `Version`, with its inherited metadata and rule set.
 
-        If the request has no metadata or no rules, the missing part comes from the subject's latest version. The
+        If the request has no metadata or no rule set, the missing part comes from the subject's latest version. The
         configured defaults and overrides are then applied.
         """
         own, config = self.version, self.config
@@ -109,9 +109,10 @@ class Draft:
                 yield stored
 
     def equals(self, version: Version) -> list[Version]:
-        """Finds the stored schemas whose content is exactly that of `version`, in all subjects of its schema context.
+        """Finds the stored schemas that have exactly the same content as `version`.
 
-        Returns one stored `Version` for each matching schema id, even if several versions have that id.
+        All subjects in the schema context of `version` are searched. Returns one stored `Version` for each matching
+        schema id, even if several versions have that id.
         """
         context = context_of(version.subject)
         found = self._state.with_guid(version.guid())
@@ -157,8 +158,9 @@ class Draft:
 def lenient_draft(state: State, subject: str, request: RegisterSchemaRequest, normalizes: bool) -> Draft:
     """Parses a request's schema for a lookup. The schema need not pass the strict validation for new schemas.
 
-    The strict validation is still tried first, so that its result is cached if the client goes on to register the
-    schema. If the strict validation fails, the schema is validated as leniently as a stored schema.
+    The strict validation is still tried first, because the client may register the schema next, and the registration
+    can reuse the cached result. If the strict validation fails, the schema is validated as leniently as a stored
+    schema.
     """
     try:
         return Draft(state, subject, request, normalizes, is_new=True)
@@ -169,7 +171,9 @@ def lenient_draft(state: State, subject: str, request: RegisterSchemaRequest, no
 def look_up(
     state: State, subject: str, request: RegisterSchemaRequest, normalizes: bool, with_deleted: bool
 ) -> Version:
-    """Returns the stored version of `subject` that has the schema in `request`. Raises ApiError if there is none."""
+    """Searches the stored versions of `subject` for the request's schema, and returns the matching version. Raises
+    ApiError if there is none.
+    """
     for each in namesakes(state, subject):
         if request.is_empty or state.latest(each, with_deleted) is None:
             continue

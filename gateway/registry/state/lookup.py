@@ -1,6 +1,7 @@
 """Finds schema versions by number, id or metadata.
 
-If a subject's name has no context prefix, the other schema contexts are searched too, as in Confluent's registry.
+If a subject's name has no context prefix, the default schema context is searched first, and then all other contexts, as
+in Confluent's registry.
 """
 
 from __future__ import annotations
@@ -19,7 +20,9 @@ LATEST: Final = -1
 
 
 def namesakes(state: State, subject: str) -> Iterator[str]:
-    """Yields `subject`, and then the subjects with the same name in the other schema contexts."""
+    """Yields `subject`. If `subject` is in the default schema context, this function also yields the subject of the
+    same name in every other context.
+    """
     yield subject
     if subject and context_of(subject) == DEFAULT_CONTEXT:
         yield from (joined(context, subject) for context in state.contexts()[1:])
@@ -31,7 +34,7 @@ def missing(state: State, subject: str, with_deleted: bool, otherwise: ApiError)
 
 
 def numbered(state: State, subject: str, number: int, with_deleted: bool = False) -> Version | None:
-    """Returns a subject's version by number, or None.
+    """Returns version `number` of a subject, or None if there is no such version.
 
     If `number` is LATEST, the result is never a deleted version, even with `with_deleted`.
     """

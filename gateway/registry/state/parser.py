@@ -1,9 +1,9 @@
 """Parses schemas and checks their compatibility on demand, and caches the results.
 
-Callers hold the lock on the registry's state. But a slow schema must not delay other requests. So a caller can open a
-`Parser.releasing` block, in which the parser releases the lock during each parse and comparison. In such a block, any
-call to the parser lets other threads change the state. The caller must therefore iterate over copies of the state's
-dicts and lists.
+The parser's callers hold the lock on the registry's state. But a schema that is slow to process must not delay other
+requests. So a caller can open a `Parser.releasing` block, in which the parser releases the lock during each parse and
+comparison. In such a block, any call to the parser lets other threads change the state. The caller must therefore
+iterate over copies of the state's dicts and lists.
 """
 
 from __future__ import annotations
@@ -32,8 +32,8 @@ from schemas.schema import Incompatibility
 T = TypeVar("T")
 
 KEPT_CHARACTERS_MAX: Final = MAX_SCHEMA_CHARACTERS // 2
-"""The size limit for the cache of parsed schemas. The size is the total length of the schemas' texts, including
-references.
+"""The size limit for the cache of parsed schemas. The size is the total length of the schemas' texts, including the
+texts of the schemas that they reference.
 
 A single schema above the limit is still cached, but evicts all others.
 """
@@ -66,7 +66,7 @@ class Fingerprints(NamedTuple):
     resolved: bytes = b""
     """The hash of an Avro schema with its references inlined, which is the form that Java's serializer sends."""
     fields: bytes = b""
-    """A hash of an Avro schema's field names, set only while `normalized` has not been computed.
+    """A hash of an Avro schema's field names. It is empty once `normalized` has been computed.
 
     Computing `normalized` is slow, so it is put off until a client looks up a schema with the same field names.
     """
@@ -123,7 +123,7 @@ class Parser:
     def schema(self, version: Version, is_new: bool = False) -> Schema:
         """Returns a version's parsed schema, from the cache if possible. Raises ApiError.
 
-        With `is_new`, it also rejects schemas with errors that older registries accepted.
+        With `is_new`, parsing is stricter: it also rejects the mistakes that older registries tolerated.
         """
         key, cache = _key(version), self._kept  # `forget` may replace the cache meanwhile.
         kept = cache.get(key)
@@ -172,8 +172,8 @@ class Parser:
 
         `schema` is the parsed form of `new`. This works like `levels.check`, but caches its results.
 
-        The cache helps because a registration is checked twice: first in a dry run, and then on the single writer
-        thread. The second check must be quick, because it delays all other changes to the registry.
+        The cache helps because a schema that is being registered is checked twice: first in a dry run, and then on the
+        single writer thread. The second check must be quick, because it delays all other changes to the registry.
         """
         if level is Level.NONE:
             return None

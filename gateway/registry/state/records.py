@@ -1,7 +1,7 @@
 """The records of `_schemas`, as Confluent's registry and Karapace read and write them.
 
 - The fields of a key are written in Confluent's order, because compaction compares the bytes of keys.
-- We add no record types of our own, because an unknown `keytype` stops Confluent's reader.
+- Barnabas adds no record types of its own, because Confluent's registry stops reading at an unknown `keytype`.
 - An empty value counts as a tombstone, because Karapace writes tombstones that way.
 """
 
@@ -50,7 +50,7 @@ class Reference(msgspec.Struct, frozen=True):
 
 
 class Version(Json, kw_only=True):
-    """One version of a subject's schema. The object is never modified once the registry's state contains it."""
+    """One version of a subject's schema. The object is never modified after it is added to the registry's state."""
 
     subject: str
     version: int
@@ -120,7 +120,8 @@ class Deletion(Json):
 
 
 class HighestIds(Json):
-    """The highest schema id of each context, stored in a NOOP record that other registries ignore.
+    """The highest schema id of each schema context. The ids are stored in a NOOP record, which other registry
+    implementations ignore.
 
     Compaction removes a schema that was deleted permanently. Without the NOOP record, a restarted registry could reuse
     that schema's id.

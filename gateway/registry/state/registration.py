@@ -40,8 +40,8 @@ from schemas.limits import MAX_INCOMPATIBILITIES
 SENTENCES_MAX: Final = 5
 """Limits the plain-language summary that starts the error for an incompatible schema.
 
-The summary has at most this many sentences about reserved fields, and at most this many about an earlier version. The
-error's details still list all reasons.
+The summary has at most this many sentences about reserved fields, and at most this many about the conflict with an
+earlier version. The error's details still list all reasons.
 """
 RESERVED_PROPERTY: Final = "confluent:reserved"
 RESERVED_PREFIX: Final = "$$"
@@ -144,7 +144,7 @@ def _check_request(subject: str, request: RegisterSchemaRequest) -> None:
 
 
 def _complete_request(request: RegisterSchemaRequest, latest: Version | None) -> RegisterSchemaRequest:
-    """Fills in the latest version's schema if a request has only metadata or rules."""
+    """Adds the latest version's schema to a request that has only metadata or rules."""
     if latest is None or not request.is_empty or (request.metadata is None and request.rule_set is None):
         return request
     references = list(latest.references or ())

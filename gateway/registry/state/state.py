@@ -75,7 +75,7 @@ class State:
     def newest_first(self, subject: str, with_deleted: bool = False) -> Iterator[Version]:
         """Yields a subject's versions, newest first.
 
-        It iterates over a copy, so it is safe if the state changes between iterations.
+        The method iterates over a copy of the versions, so it is safe to change the state meanwhile.
         """
         versions = list(self.subjects.get(subject, {}).values())
         return (each for each in reversed(versions) if with_deleted or not each.deleted)
@@ -94,7 +94,8 @@ class State:
         return None
 
     def with_guid(self, guid: str) -> list[Version]:
-        """Returns the stored schemas with this GUID. If several versions share a schema id, only one is included."""
+        """Returns the stored schemas with this GUID. If several versions share a schema id, only one of those versions
+        is included."""
         return [found for place in self._guids.get(guid, ()) if (found := self.with_id(*place)) is not None]
 
     def referrers(self, version: Version, with_deleted: bool) -> list[Version]:

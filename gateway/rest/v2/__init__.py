@@ -1,1 +1,1 @@
-"""Version 2 of the API: producers, consumers and topic metadata. Start with `produce.py`."""
+"""Version 2 of the REST proxy's API: producers, consumers and topic metadata. Start with `produce.py`."""

@@ -1,8 +1,8 @@
 """The API v2 calls for consumer instances: create, delete, subscribe, assign, seek and commit.
 
-Where a consumer starts or continues to read:
+These rules decide where a consumer starts or continues to read:
 
-- A partition that is created after the subscription is read from its start.
+- If a partition is created after the consumer has subscribed, the consumer reads it from the start.
 - With `read_committed`, both `latest` and `positions/end` mean the last stable offset. So the consumer starts before
   any open transaction, and receives all of that transaction's records once the transaction commits.
 - After an unclean leader election, the consumer rewinds to the offset at which the new leader's log diverges, as Java's
@@ -42,7 +42,7 @@ from protocol.topic_names import topic_name_problem
 NAME_CHARACTERS_MAX: Final = 1000
 METADATA_CHARACTERS_MAX: Final = 8000
 KEPT_BYTES_MAX: Final = 12 << 20
-"""The limit on the total size of the fetched records that all consumer instances buffer between requests."""
+"""The maximum size of the fetched records that are buffered between requests, summed over all consumer instances."""
 LISTED_MAX: Final = 10_000
 Listed = msgspec.Meta(max_length=LISTED_MAX)
 MinBytes = Annotated[int, msgspec.Meta(ge=-1)]

@@ -33,7 +33,8 @@ from gateway.rest.subjects import SchemaSelector
 PATHS: Final = ("/topics/{topic}", "/topics/{topic}/partitions/{partition}")
 RECORDS_MAX: Final = 50_000
 _OF_RECORDS: Final = (errors.NOT_LOGGED_IN, errors.FORBIDDEN, errors.KAFKA_RETRIABLE_ERROR)
-"""The error codes that the response may report for an individual record. Any other error is reported as KAFKA_ERROR."""
+"""The error codes that are reported unchanged for an individual record. A record's other errors are reported as
+KAFKA_ERROR."""
 
 
 class _Record(Body, gc=False):
@@ -58,7 +59,7 @@ class _Offset(msgspec.Struct, gc=False):
 
 
 class _Part(NamedTuple):
-    """How to convert either the keys or the values of a request into bytes."""
+    """How to convert a request's record keys, or its record values, into bytes."""
 
     name: str
     convert: Callable[[msgspec.Raw], bytes]

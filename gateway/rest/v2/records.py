@@ -125,7 +125,8 @@ def _check_accepted(request: Request, format: str) -> None:
 
 
 def _reader_of(format: str, caller: Caller) -> Callable[[bytes, Source, Headers], object]:
-    """Returns the function that converts a stored key or value to a consumer's format, such as `binary` or `json`.
+    """Returns the function that decodes a record's key or value. `format` is the format that the consumer has
+    requested, such as `binary` or `json`.
 
     The returned function raises SerializationError if the data cannot be converted.
     """

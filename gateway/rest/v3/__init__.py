@@ -1,1 +1,1 @@
-"""Version 3 of the API: administration below `/v3/clusters`, and streams of records. Start with `resources.py`."""
+"""Version 3 of the REST API: administration under `/v3/clusters`, and streams of records. Start with `resources.py`."""

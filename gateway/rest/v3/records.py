@@ -65,7 +65,7 @@ class _Record(Body):
 class _Converted(NamedTuple):
     record: NewRecord
     fields: dict[str, Any]
-    """The `key` and `value` fields for this record's entry in the response, with details such as type and size."""
+    """The descriptions of this record's `key` and `value` for the response, such as their type and size."""
 
 
 async def produce(callers: Callers, request: Request) -> Response:
@@ -125,9 +125,9 @@ class _Stream:
         self._cluster = cluster
         self._topic = topic
         self._chosen: dict[SchemaSelector, ResolvedSchema | ApiError] = {}
-        """The result or error of each schema lookup for the current batch of records.
+        """The result or error of each schema lookup for the records that are now being produced together.
 
-        Errors are cached too, so that an unavailable registry delays the batch only once, and not once per record.
+        Errors are cached too, so that an unavailable registry delays these records only once, and not once per record.
         """
         self._uses_registry = False
 
@@ -184,8 +184,8 @@ class _Stream:
     ) -> bytes | None:
         """Serializes a record's key or value, and returns the bytes. `part` is "key" or "value".
 
-        It also adds the type, size and schema to `fields`, for the response. If `headers` has a schema id header for
-        this key or value, that header is updated.
+        This method also describes the key or value in `fields`, so that the response can report its type, size and
+        schema. If `headers` has a schema id header for this key or value, that header is updated.
         """
         if given is None or given.data == NULL:
             return None

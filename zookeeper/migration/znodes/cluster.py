@@ -53,7 +53,9 @@ def read_next_producer_id(tree: Tree) -> int:
 
 
 def producer_id_node(next_producer_id: int) -> bytes:
-    """Returns the data for /latest_producer_id_block that makes old brokers allocate ids from `next_producer_id` on."""
+    """Returns the data for the znode /latest_producer_id_block. With this data, ZooKeeper-mode brokers allocate
+    producer ids from `next_producer_id` on.
+    """
     start = max(next_producer_id - PRODUCER_IDS_AT_ONCE, 0)
     end = next_producer_id - 1
     return write_object({"version": 1, "broker": 0, "block_start": str(start), "block_end": str(end)})

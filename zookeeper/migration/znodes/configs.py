@@ -54,7 +54,7 @@ def write_config(config: Mapping[str, str]) -> bytes:
 
 
 def read_configs(tree: Tree, brokers: Collection[int], secrets: Secrets) -> dict[ConfigResource, dict[str, str]]:
-    """Returns the dynamic settings for all topics and the given brokers, and the dynamic defaults for all brokers.
+    """Returns the dynamic settings of each topic and of each broker in `brokers`, and the cluster-wide broker defaults.
 
     Raises MigrationError if a password cannot be decrypted.
     """
@@ -103,7 +103,7 @@ def config_nodes(
     secrets: Secrets,
     own_keys: Collection[str],
 ) -> Iterator[tuple[str, bytes]]:
-    """Yields (path, data) for the config znodes of topics and brokers that a rollback writes.
+    """Yields (path, data) for each topic or broker config znode that must be written in a rollback to ZooKeeper.
 
     The data normally comes from the KRaft settings in `resources`, with three exceptions:
 

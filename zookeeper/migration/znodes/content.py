@@ -12,7 +12,7 @@ from zookeeper.migration.errors import MigrationError
 from zookeeper.migration.tree import Tree
 
 DEFAULT: Final = "<default>"
-"""The path segment for the defaults of brokers, users or clients."""
+"""The name that replaces a broker id, user name or client id in the path of a znode with default settings."""
 
 
 def read_object(tree: Tree, path: str) -> dict[str, Any]:

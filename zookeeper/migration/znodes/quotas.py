@@ -4,8 +4,8 @@
     /config/users/alice/clients/app
     /config/clients/app, /config/ips/127.0.0.1
 
-<default> applies to every entity without a quota of its own; other names are URL-encoded. Counterpart:
-ClientQuotaEntity, ConfigEntityTypeZNode.
+The quota of a znode named `<default>` applies to every entity that has no quota of its own. All other names are
+URL-encoded. Counterpart: ClientQuotaEntity, ConfigEntityTypeZNode.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ def _number(path: str, name: str, value: str) -> float:
 
 
 def is_quota(text: str, value: float) -> bool:
-    """Whether `text` is a number equal to `value`, however it is written."""
+    """Whether `text` is a number equal to `value`. For example, both "1000" and "1e3" equal 1000."""
     try:
         return float(text) == value
     except ValueError:

@@ -1,5 +1,5 @@
-"""SCRAM credentials of users: "SCRAM-SHA-256":"salt=BASE64,stored_key=BASE64,server_key=BASE64,iterations=4096" among
-the settings in /config/users/NAME. Counterpart: ScramCredentialUtils.
+"""Users' SCRAM credentials in ZooKeeper. Each credential is a setting in /config/users/NAME, such as
+"SCRAM-SHA-256":"salt=BASE64,stored_key=BASE64,server_key=BASE64,iterations=4096". Counterpart: ScramCredentialUtils.
 """
 
 from __future__ import annotations

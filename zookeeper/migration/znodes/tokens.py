@@ -3,8 +3,8 @@
     {"version":1,"tokenId":"...","owner":"User%3Aalice","renewers":["User%3Abob"],
      "issueTimestamp":1,"maxTimestamp":2,"expiryTimestamp":2}
 
-From version 3 on (Kafka 3.3) it also has the tokenRequester, which may differ from the owner. A token's HMAC is derived
-from its id and the brokers' secret key, so it is not migrated. Counterpart: DelegationTokenInfoZNode,
+From version 3 on (Kafka 3.3) the znode also has the tokenRequester, which may differ from the owner. A token's HMAC is
+derived from its id and the brokers' secret key, so the HMAC is not migrated. Counterpart: DelegationTokenInfoZNode,
 DelegationTokenManagerZk (KIP-48, KIP-373).
 """
 

@@ -4,10 +4,11 @@
                                                  "adding_replicas":{"0":[2]},"removing_replicas":{}}
     /brokers/topics/NAME/partitions/0/state     {"controller_epoch":5,"leader":1,"version":1,"leader_epoch":3,"isr":[1]}
     /admin/delete_topics/NAME                   the topic is being deleted
-    /admin/reassign_partitions                  where partitions are to go, before Kafka 2.4
+    /admin/reassign_partitions                  the target replicas of reassignments, before Kafka 2.4
 
-Topics have ids from 2.8 on; version 1 of a topic's znode has no adding or removing replicas. A partition's epoch is the
-version of its state znode. Counterpart: TopicZNode, TopicPartitionStateZNode, ReassignPartitionsZNode.
+Topics have ids since Kafka 2.8. Version 1 of a topic's znode lacks `adding_replicas` and `removing_replicas`. A
+partition's epoch is the version of its state znode. Counterpart: TopicZNode, TopicPartitionStateZNode,
+ReassignPartitionsZNode.
 """
 
 from __future__ import annotations
@@ -110,7 +111,7 @@ def read_topics(tree: Tree, cluster_id: str, directory_of: Callable[[int], Uuid]
 
     In the result, no partition has a leader, so each partition's next leader gets a new epoch. A topic without an id
     gets a derived id, which is the same in every run of the migration. `directory_of` maps a broker id to the id of the
-    log directory for its replicas.
+    log directory to which that broker's replicas are assigned.
     """
     deleted = set(tree.children(DELETED_TOPICS))
     reassignments = read_reassignments(tree)
@@ -162,7 +163,7 @@ def _registration(
 def topic_nodes(tree: Tree, topics: Sequence[TopicImage], controller_epoch: int) -> Iterator[tuple[str, bytes]]:
     """Yields (path, data) for all znodes of the topics.
 
-    The data has the same format version as the existing topic znodes, so that the old brokers can read it.
+    The data has the same format version as the existing topic znodes, so that the ZooKeeper-mode brokers can read it.
     """
     version = max((read_object(tree, topic_path(name)).get("version", 1) for name in tree.children(TOPICS)), default=3)
     knows_reassignments = version >= FIRST_VERSION_WITH_REASSIGNMENTS

@@ -63,7 +63,7 @@ class ClassicGroup:
     current_state_timestamp_ms: int | None
     stored: GroupMetadataValue | None = None
     is_replayed: bool = False
-    """Whether the log has a record for this group: either its own metadata or a committed offset."""
+    """Whether the log has a record for this group: either the group's metadata or a committed offset."""
     state: GroupState = GroupState.EMPTY
     previous_state: GroupState = GroupState.DEAD
     generation_id: int = 0
@@ -86,7 +86,9 @@ class ClassicGroup:
     """The number of members that support each protocol."""
     awaiting_join_count: int = 0
     pending_join_members: dict[str, None] = field(default_factory=dict)
-    """The member ids that were issued with MEMBER_ID_REQUIRED and have not joined yet, in order."""
+    """The member ids that were sent in MEMBER_ID_REQUIRED responses, and that no client has joined with yet. The oldest
+    id comes first.
+    """
     waiting_joins: dict[int, tuple[JoinGroupRequest, JoinReply]] = field(default_factory=dict)
     """The JoinGroup requests that are delayed until the coordinator has learned which assignors the members support.
 
@@ -96,16 +98,17 @@ class ClassicGroup:
     has_asked_for_protocols: bool = False
     pending_sync_members: dict[str, None] = field(default_factory=dict)
     assigned_generation: int = -1
-    """The generation whose assignment was last appended to the log, whether or not it is committed yet."""
+    """The generation whose assignment was last appended to the log, even if that log record is not committed yet."""
     subscribed_topics: frozenset[str] | None = None
     """The topics that the members subscribe to.
 
-    It is None if they are unknown, because the members are not consumers or a member's metadata cannot be parsed.
+    None if the topics are unknown. That happens if the members are not consumers or a member's metadata cannot be
+    parsed.
     """
     checked_sizes: dict[str, int] = field(default_factory=dict)
-    """The partition count of each subscribed topic when the assignment was last checked.
+    """The partition count that each subscribed topic had at the last check of the assignment.
 
-    Partitions that were added since then may need a rebalance (growth_rebalances.py).
+    If partitions were added since then, the group may need a rebalance (growth_rebalances.py).
     """
     may_lack_leader: bool = False
     """Whether the group's leader may be unaware that it is the leader.
@@ -113,13 +116,14 @@ class ClassicGroup:
     For example, when a static leader with an old client rejoins, the response does not name it as the leader. A client
     watches for new partitions only if it knows that it leads, so new partitions may then go unnoticed.
 
-    This flag is not stored in the log. After the shard is loaded, the leader is assumed to know its role.
+    This flag is not stored in the log. After the coordinator has loaded the group from the log, the leader is assumed
+    to know its role.
     """
     has_new_member: bool = False
-    """Whether a member has joined during the current `group.initial.rebalance.delay.ms`.
+    """Whether a member has joined during the current delay of the initial rebalance.
 
-    The first rebalance of an empty group waits for that delay. If a member joins meanwhile, the delay is repeated, up
-    to a total time limit.
+    The first rebalance of an empty group is delayed by `group.initial.rebalance.delay.ms`. If a member joins meanwhile,
+    the delay is repeated, up to a total time limit.
     """
     awaits_resets: bool = False
     """Whether the current rebalance should give the members time to finish their offset resets (`auto.offset.reset`).
@@ -128,7 +132,7 @@ class ClassicGroup:
     `ClassicRebalancer.reload_offsets` sets this flag, and explains when the extra wait applies.
     """
     outdated_reason: str | None = None
-    """Why the group needs a new assignment after a static member has rejoined, or None if it needs none.
+    """If a static member has rejoined and the group now needs a new assignment, this is the reason. Otherwise None.
 
     The rebalance begins once that member's new id is committed to the log.
     """
@@ -222,7 +226,9 @@ class ClassicGroup:
         return self.leader_id == member_id
 
     def is_subscribed_to(self, topic: str) -> bool:
-        """Whether the members may be reading the topic. True for consumers whose subscriptions are unknown."""
+        """Whether the members may be reading the topic. Also True if the members are consumers whose subscriptions are
+        unknown.
+        """
         if self.subscribed_topics is None:
             return self.is_consumer_group
         return topic in self.subscribed_topics
@@ -320,7 +326,7 @@ class ClassicGroup:
             raise ApiError(ErrorCode.NON_EMPTY_GROUP)
 
     def check_member(self, member_id: str, group_instance_id: str | None) -> None:
-        """Checks that a member exists, and holds the instance id if one is given. Raises ApiError if not."""
+        """Raises ApiError unless the member exists. If `group_instance_id` is given, it must belong to that member."""
         if group_instance_id is not None:
             holder = self.static_members.get(group_instance_id)
             if holder is None:
@@ -333,8 +339,8 @@ class ClassicGroup:
     # ---- protocols
 
     def supports(self, protocol_type: str, protocol_names: Iterable[str]) -> bool:
-        """Whether a member with these protocols may join. At least one of its protocols must be supported by all
-        current members.
+        """Whether a member with these protocols may join. The new member must offer at least one protocol that all
+        current members support.
         """
         if self.is_empty:
             return bool(protocol_type) and any(True for _ in protocol_names)
@@ -449,7 +455,8 @@ class ClassicGroup:
         return new
 
     def elect_joined_leader(self) -> bool:
-        """Chooses another leader for the group, unless the current leader has rejoined.
+        """Makes sure that the group's leader has rejoined in this rebalance. If it has not, a member that has rejoined
+        becomes the leader.
 
         Returns False if no member has rejoined.
         """

@@ -1,8 +1,8 @@
 """The classic groups of a shard: replays the groups' records, and starts the members' sessions once the shard is
 loaded.
 
-A client that commits offsets without being a member creates a *simple* group, a classic group with offsets but no
-record of its own.
+A client that commits offsets without being a member creates a *simple* group, which is a classic group that has offset
+records but no group metadata record.
 """
 
 from __future__ import annotations
@@ -74,7 +74,7 @@ class ClassicGroups:
     def replay_simple(self, group_id: str) -> None:
         """Creates a classic group without members, if the group does not exist yet.
 
-        Called when one of the group's offsets is replayed.
+        Called when an offset commit of the group is replayed from the log.
         """
         self._group_for_replay(group_id)
 

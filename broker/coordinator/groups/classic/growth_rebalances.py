@@ -40,7 +40,8 @@ from protocol.ids import TopicPartition
 CHECK_INTERVAL_MS: Final = 5000
 """How often a group with new partitions is checked. This delay also lets other brokers learn of the new partitions."""
 LEADER_WAIT_MS: Final = 330_000
-"""How long a group's leader gets to notice new partitions: the default `metadata.max.age.ms` plus time to rejoin."""
+"""How long to wait for a group's leader to notice new partitions: the default `metadata.max.age.ms` plus time to
+rejoin."""
 GROUPS_PER_SCAN: Final = 200
 SCAN_KEY: Final = ("scan-grown-topics",)
 
@@ -71,7 +72,7 @@ class GrowthRebalances:
         uncommitted: UncommittedPartitions,
         has_due_commits: Callable[[str], bool],
     ) -> None:
-        """Creates the watcher for one shard.
+        """Prepares to watch the classic groups of one group coordinator shard.
 
         The coordinator commits offset 0 in newly added partitions on behalf of a group (new_partitions.py).
         `has_due_commits` takes a group id, and returns True while any of these commits is still missing.
@@ -105,7 +106,7 @@ class GrowthRebalances:
         return NOTHING
 
     def on_opened(self, group: ClassicGroup) -> None:
-        """Starts watching a group for new partitions, after the group was loaded or downgraded.
+        """Starts watching a group for new partitions. Called when a group is loaded, or downgraded to a classic group.
 
         Partitions above the highest assigned one count as new. For example, if partitions 0-3 of a topic are assigned,
         partition 4 is new.
@@ -160,8 +161,8 @@ class GrowthRebalances:
     def _find_unassigned(self, group: ClassicGroup, assigned: Mapping[str, set[int]]) -> TopicPartition | None:
         """Returns the first newly added partition that is not assigned to any member, or None.
 
-        Partitions that a member reported as owned in its JoinGroup are skipped. They are unassigned only because a
-        cooperative rebalance is moving them.
+        A partition is skipped if a member's JoinGroup request listed it as owned. Such a partition is unassigned only
+        because a cooperative rebalance is moving it.
         """
         moving = owned_partitions(each.metadata(group.protocol_name or "") for each in group.members.values())
         for name, size in sorted(group.checked_sizes.items()):
@@ -181,9 +182,9 @@ class GrowthRebalances:
         Returns None when the rebalance may start: all these partitions have a committed offset, or the wait has timed
         out. Until then, the caller must call again later, and the result contains any offset commits to write.
 
-        After a rebalance, a partition without a committed offset is read from `auto.offset.reset`, which can skip
-        records. If such a partition is empty, this method commits its start offset. If it has records, this method
-        waits for the group to commit.
+        After a rebalance, a consumer applies `auto.offset.reset` to any partition without a committed offset, and so
+        can skip records. If such a partition is empty, this method commits its start offset. If it has records, this
+        method waits for the group to commit.
 
         For two kinds of group, this method returns None at once:
 

@@ -76,7 +76,7 @@ class ClassicMember:
     is_new: bool = False
 
     def renamed(self, member_id: str) -> ClassicMember:
-        """Returns a copy of the member with a new id, without its pending JoinGroup and SyncGroup requests."""
+        """Returns a copy of the member under a new id. The copy has no pending JoinGroup or SyncGroup request."""
         return ClassicMember(
             member_id,
             self.group_instance_id,
@@ -114,9 +114,9 @@ class ClassicMember:
     def has_satisfied_heartbeat(self) -> bool:
         """Whether the member needs no heartbeats now, because it is waiting for a JoinGroup or SyncGroup response.
 
-        This is always False for a new member, because a new member must be able to time out while it waits. Its client
-        learns the member id only from the JoinGroup response. If the client gives up and sends JoinGroup again, the
-        coordinator creates a second member, and only a timeout removes the first.
+        This is always False for a new member, because a new member must be able to time out while it waits. A new
+        member's client learns the member id only from the JoinGroup response. If the client gives up and sends
+        JoinGroup again, the coordinator creates a second member, and only a timeout removes the first.
         """
         return not self.is_new and (self.awaiting_join is not None or self.awaiting_sync is not None)
 
@@ -177,7 +177,8 @@ def subscribed_topics(metadata: Iterable[bytes | None]) -> frozenset[str] | None
 
 
 def owned_partitions(metadata: Iterable[bytes | None]) -> set[tuple[str, int]]:
-    """Returns the partitions that members still owned when they joined. Only cooperative members have any."""
+    """Returns the partitions that members still owned when they joined. Only members that rebalance cooperatively keep
+    partitions while they join."""
     owned: set[tuple[str, int]] = set()
     for each in filter(None, metadata):
         with suppress(DecodeError):

@@ -1,8 +1,8 @@
 """The requests of the classic membership protocol: JoinGroup, SyncGroup, Heartbeat, LeaveGroup.
 
 The methods for JoinGroup and SyncGroup do not return a response, only the records to write to the log. They pass the
-response, including any expected error, to a `reply` callback. The callback may be called much later, while another
-request or a timer is handled.
+response to a `reply` callback, even if it is an ordinary error response. The callback may be called much later, while
+another request or a timer is handled.
 
 Counterpart: classicGroupJoin and the related methods of GroupMetadataManager; KIP-345 (static members), KIP-394
 (MEMBER_ID_REQUIRED), KIP-814 (skipped assignment), KIP-559 (protocol type and name in SyncGroup).
@@ -111,7 +111,7 @@ class Membership:
         now_ms: int,
         replaced: Sequence[CoordinatorRecord],
     ) -> CoordinatorResult[None]:
-        """Creates a group for its first JoinGroup.
+        """Creates a classic group when the first JoinGroup for that group arrives.
 
         As in Kafka, the group is created even if the member is rejected. The group id may already belong to an empty
         group of another type. In that case, `replaced` holds the tombstones that delete the old group.
@@ -195,8 +195,8 @@ class Membership:
         """Starts or continues a rebalance for a member that has just been given an id.
 
         A static member gets a new id when it restarts, while the log still has its old id. If the coordinator failed
-        during the rebalance, the next coordinator would know only the old id, and would fence the member. That happens
-        in Kafka. Here the new id is committed to the log before the member receives it.
+        during the rebalance, the next coordinator would know only the old id, and would fence the member. Apache Kafka
+        has this problem. Barnabas avoids it by committing the new id to the log before the member receives that id.
         """
         record = renaming_record(group, member, self._settings.group_value_version)
         if record is None:
@@ -450,8 +450,8 @@ class Membership:
 def _is_compatible(group: ClassicGroup, sender: ClassicMember | None, request: JoinGroupRequest) -> bool | None:
     """Whether the JoinGroup request lists a protocol that all other members support.
 
-    Returns None if the answer is unknown, because the coordinator lacks the full protocol list of some members. If
-    `sender` is already a member, its old protocols are ignored, because the request replaces them.
+    Returns None if the coordinator cannot tell because it lacks the full protocol list of some members. If `sender` is
+    already a member, its old protocols are ignored, because the request replaces them.
     """
     names = [each.name for each in request.protocols]
     if group.supports(request.protocol_type, names):
@@ -467,9 +467,9 @@ def _is_compatible(group: ClassicGroup, sender: ClassicMember | None, request: J
 def _when_committed(group: ClassicGroup, reply: Callable[[ErrorCode], None]) -> CoordinatorResult[None]:
     """Calls `reply` after the group's current generation is committed to the log. Kafka replies without waiting.
 
-    Just after a failover, the record with the generation may still be uncommitted. If this coordinator sent the
-    generation to a member and then failed too, the record could be lost. The next coordinator could then use the same
-    generation number again.
+    Just after a coordinator failover, the record that stores the generation may still be uncommitted. If this
+    coordinator sent the generation to a member and then crashed, the record could be lost. The next coordinator could
+    then use the same generation number again.
     """
     return CoordinatorResult(None, saw=(group.group_id,), on_done=lambda error, _: reply(append_error(error)))
 

@@ -6,8 +6,8 @@
 - The sync phase ends when the leader's assignment is committed. Members that send no SyncGroup within the rebalance
   timeout are removed, and there is another rebalance.
 
-In any phase, a member is removed if it sends no heartbeat for its session timeout. Members that are waiting for a
-response need no heartbeats (see `ClassicMember.has_satisfied_heartbeat`).
+In any phase, a member is removed if it sends no heartbeat for its session timeout. A member need not send heartbeats
+while it waits for a response (see `ClassicMember.has_satisfied_heartbeat`).
 
 The phases and timers are kept only in memory. The callers write the outcome of a rebalance to the log. Counterpart: the
 classic half of GroupMetadataManager; KIP-62, KIP-134, KIP-345, KIP-394.
@@ -40,8 +40,8 @@ RESET_WAIT_MS: Final = 3000
 """How long the join phase of a rebalance is extended so that members can finish resetting their offsets
 (`auto.offset.reset`).
 
-librdkafka needs 1,500 ms to retry a reset against an Apache Kafka leader: two fetches and a backoff, of 500 ms each.
-This value is twice that time.
+librdkafka needs 1,500 ms to retry a reset against an Apache Kafka leader: 500 ms for each of two fetches, and 500 ms
+of backoff. This value is twice that time.
 """
 
 
@@ -138,13 +138,14 @@ class ClassicRebalancer:
     def reload_offsets(self, group: ClassicGroup, reason: str, now_ms: int) -> CoordinatorResult[None]:
         """Starts a rebalance that makes the members read their committed offsets again.
 
-        This is needed when their positions have become invalid, because a log lost records or a topic was recreated.
+        This is needed when the members' positions have become invalid, because a log lost records or a topic was
+        recreated.
 
         A member with an invalid position may already be resetting that position (`auto.offset.reset`). If the rebalance
         interrupts the reset, librdkafka may repeat the reset afterwards and skip to the end of the log. So the
         coordinator extends the join phase by `RESET_WAIT_MS`, to let such resets finish first.
 
-        The join phase is extended only if the group has a committed offset for each of its partitions. Without a
+        The join phase is extended only if the group has a committed offset for every subscribed partition. Without a
         committed offset, a member may start at the log end after the rebalance. A longer rebalance would make that
         member skip more records.
         """

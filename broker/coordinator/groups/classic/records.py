@@ -16,7 +16,7 @@ from protocol.coordinator.serde import CoordinatorRecord
 
 
 def group_metadata_record(group: ClassicGroup, assignments: Mapping[str, bytes], version: int) -> CoordinatorRecord:
-    """Returns the `__consumer_offsets` record that stores the group's current generation with the given assignments."""
+    """Returns the `__consumer_offsets` record that stores the group's current generation and the given assignments."""
     members = []
     for member in group.members.values():
         assert group.protocol_name is not None
@@ -49,9 +49,9 @@ def replacement_record(group: ClassicGroup, version: int) -> CoordinatorRecord:
     """Returns the group record to write after a static member has rejoined a stable group with a new member id.
 
     If the member's subscription has changed, the group needs a rebalance (`outdated_reason`). But this coordinator
-    could fail before the rebalance. So while a rebalance is needed, the record keeps the old subscription of every
-    static member. After a failure, the next coordinator loads the old subscriptions. When the member rejoins, that
-    coordinator notices the change and starts the rebalance.
+    could fail before the rebalance. So until the rebalance, the record keeps the old subscription of every static
+    member. After a failure, the next coordinator loads the old subscriptions. When the member rejoins, that coordinator
+    notices the change and starts the rebalance.
     """
     record = group_metadata_record(group, {each.member_id: each.assignment for each in group.members.values()}, version)
     if group.outdated_reason is not None and group.stored is not None:
@@ -64,7 +64,7 @@ def replacement_record(group: ClassicGroup, version: int) -> CoordinatorRecord:
 
 
 def renaming_record(group: ClassicGroup, member: ClassicMember, version: int) -> CoordinatorRecord | None:
-    """Returns a copy of the group's stored record, in which a static member has its new member id.
+    """Returns a copy of the group's stored record, with the static member's new member id in place of the old one.
 
     Returns None if the stored record has no member with the same instance id.
     """

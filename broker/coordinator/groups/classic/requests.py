@@ -1,4 +1,4 @@
-"""Routes the requests of the classic membership protocol from the handlers to the shard."""
+"""Passes each request of the classic group protocol from its API handler to the group's coordinator shard."""
 
 from __future__ import annotations
 

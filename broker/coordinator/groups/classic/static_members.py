@@ -6,12 +6,12 @@ The assignment is outdated in two cases:
 - One of the member's topics has an unassigned partition. For example, the partition was added while the group's leader
   was down. If the member is the leader, all topics of the group are checked.
 
-Apache Kafka detects neither case, because it compares only the protocol's name (KAFKA-12759). With Apache Kafka, the
-new topic or partition therefore stays unread.
+Apache Kafka detects neither case, because it compares only the name of the group's selected protocol (KAFKA-12759).
+With Apache Kafka, the new topic or partition therefore stays unread.
 
-The rest of a subscription is not compared, because it changes with every restart: the owned partitions, the generation,
-and the user data of sticky assignors and of Kafka Streams. Only groups of consumers are checked, and metadata that
-cannot be parsed causes no rebalance.
+Only the topics in the member's subscription are compared. The other fields change with every restart: the owned
+partitions, the generation, and the user data of sticky assignors and of Kafka Streams. Only groups of consumers are
+checked, and metadata that cannot be parsed causes no rebalance.
 """
 
 from __future__ import annotations

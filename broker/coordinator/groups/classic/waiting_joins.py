@@ -27,10 +27,10 @@ WAITING_PER_GROUP_MAX: Final = 100
 
 
 class WaitingJoins:
-    """Delays a JoinGroup request while it is unknown whether the sender shares an assignor with the group.
+    """Delays a JoinGroup request while it is unknown whether the sender supports an assignor that all members support.
 
-    A rebalance makes the members send their lists of assignors again. Meanwhile, the coordinator retries the delayed
-    request every `RETRY_MS`.
+    The coordinator starts a rebalance, so that the members send their lists of assignors again. Meanwhile, the
+    coordinator retries the delayed request every `RETRY_MS`.
     """
 
     def __init__(self, rebalances: ClassicRebalancer, timers: ShardTimers) -> None:

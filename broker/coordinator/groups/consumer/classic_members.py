@@ -2,7 +2,7 @@
 
 A classic member sees its member epoch as the generation id. When its assignment changes, the member is told to rejoin,
 and then gets its partitions from SyncGroup. It is never the leader, because the coordinator computes the assignment.
-Counterparts: classicGroupJoinToConsumerGroup and its neighbours in GroupMetadataManager; KIP-848.
+Counterparts: classicGroupJoinToConsumerGroup and related methods in GroupMetadataManager; KIP-848.
 """
 
 from __future__ import annotations
@@ -77,10 +77,10 @@ class ClassicMembers:
 
         The group needs a common protocol in case it is later downgraded to a classic group.
 
-        A classic group's record stores only one protocol per member. So a member that was loaded from such a record may
-        support more protocols than the coordinator knows. If the JoinGroup conflicts only with such loaded members, the
-        error is retriable. The coordinator then tells the loaded members to rejoin, which makes them send all their
-        protocols.
+        A classic group's record stores only one protocol per member. So if a member was loaded from such a record, the
+        coordinator may not know all of the member's protocols. If the JoinGroup conflicts only with such loaded
+        members, the error is retriable. The coordinator then tells the loaded members to rejoin, which makes them send
+        all their protocols.
         """
         names = [each.name for each in request.protocols]
         if any(group.classic_protocols.get(name, 0) == group.classic_count for name in names):
@@ -152,8 +152,8 @@ class ClassicMembers:
     ) -> CoordinatorResult[None]:
         """Converts a consumer group to a classic group, because all its members now use the classic protocol.
 
-        This happens when the last member with the consumer protocol is a static member, and restarts with the classic
-        protocol. If all members already have their target assignment, no rebalance is needed.
+        This happens when only one member still uses the consumer protocol, and that member is static and restarts with
+        the classic protocol. If all members already have their target assignment, no rebalance is needed.
         """
         assert change.present is not None
         is_stable = not (change.has_new_topics or change.has_new_pattern or self._is_assignment_stale(group)) and all(
@@ -242,8 +242,8 @@ class ClassicMembers:
         """Whether the group needs a new assignment, but has only classic members.
 
         Normally a consumer-protocol heartbeat triggers the new assignment. Classic members send no such heartbeats, so
-        the coordinator tells them to rejoin instead. In this situation, Apache Kafka leaves new partitions unassigned
-        until a member joins.
+        the coordinator tells them to rejoin instead. Apache Kafka does not do this, and leaves new partitions
+        unassigned until a member joins.
         """
         return group.classic_count == len(group.members) and self._is_assignment_stale(group)
 

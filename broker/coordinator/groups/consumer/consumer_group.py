@@ -1,4 +1,4 @@
-"""A consumer group (KIP-848): the state that is stored in the log, and the validation of its offset requests.
+"""A consumer group (KIP-848): the state that is stored in the log, and the validation of offset commits and fetches.
 
 The members change only when records are replayed, through `put` and `remove`. These methods also track the owner of
 each partition, and how many members use each topic, pattern, assignor and classic protocol. A partition is not assigned
@@ -61,16 +61,18 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         protocol list known. Kept only in memory.
         """
         self.asks_for_protocols = False
-        """Whether classic members must rejoin, so that the coordinator learns all their protocols. Not stored."""
+        """Whether classic members must rejoin, so that the coordinator learns all their protocols. Kept only in
+        memory."""
         self.has_partition_metadata = False
         """Whether the log has a partition metadata record for this group. Only Apache Kafka before 4.1 wrote such
         records.
         """
         self.resetting_until_ms: dict[str, int] = {}
-        """Maps the name of each recreated topic to the end of a short wait. Kept only in memory.
+        """The time until which members may finish resetting their positions in a recreated topic, by topic name. Kept
+        only in memory.
 
-        The wait lets members finish resetting their offsets. During the wait, a partition of the topic is not assigned
-        if the group has a committed offset for it (stale_commits.py).
+        Until that time, the coordinator assigns none of the topic's partitions that have a committed offset
+        (stale_commits.py).
         """
 
     # ---- records
@@ -153,15 +155,16 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
     def is_subscribed_to(self, topic: str) -> bool:
         """Whether members may be reading the topic.
 
-        This is True for every topic while a subscription's regular expression has not been matched against the topics
-        yet.
+        If a subscription's regular expression has not been matched against the topic names yet, the result is True for
+        every topic.
         """
         return topic in self.subscribers or not self.pattern_subscribers.keys() <= self.patterns.keys()
 
     def topics_of(self, member: ConsumerMember) -> frozenset[str]:
         """Returns the names of the topics that a member subscribes to.
 
-        Topics that match the member's regular expression are included only after the coordinator has searched for them.
+        Topics that match the member's regular expression are included only after the coordinator has matched the
+        expression against the topic names.
         """
         if not member.pattern:
             return member.topics
@@ -180,7 +183,10 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         return _most_wanted(self.assignors, default)
 
     def preferred_assignor_after(self, before: ConsumerMember | None, after: ConsumerMember, default: str) -> str:
-        """Returns the assignor that most members would prefer after one member joins or changes."""
+        """Returns the assignor that most members would prefer if the member `before` were replaced by `after`.
+
+        `before` is None for a joining member.
+        """
         before = before or _NO_OWNERS
         if before.assignor == after.assignor:
             return self.preferred_assignor(default)
@@ -212,7 +218,7 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
     def renamed(self, member: ConsumerMember, member_id: str, new: list[CoordinatorRecord]) -> ConsumerMember:
         """Returns a copy of a restarted static member with its new id.
 
-        Also appends to `new` the records that move its target assignment to that id.
+        Also appends to `new` the records that move the member's target assignment to the new id.
         """
         logger.info("group %s: static member %s is back as %s", self.group_id, member.instance_id, member_id)
         back = replace(member, member_id=member_id, epoch=JOINING_EPOCH, previous_epoch=JOINING_EPOCH)
@@ -255,7 +261,7 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
     def check_classic_join(self) -> None:
         """Does nothing, because a classic member may always join a consumer group.
 
-        The JoinGroup request itself is handled elsewhere: by `ClassicMembers`, unless the group is empty.
+        If the group has members, `ClassicMembers` handles the JoinGroup request itself.
         """
 
     def _is_classic(self, member: ConsumerMember) -> bool:

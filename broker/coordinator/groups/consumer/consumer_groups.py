@@ -1,4 +1,4 @@
-"""The consumer groups of a shard: replays their records, and handles their requests."""
+"""Manages a shard's consumer groups: replays their `__consumer_offsets` records, and handles their requests."""
 
 from __future__ import annotations
 

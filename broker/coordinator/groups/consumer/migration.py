@@ -37,7 +37,9 @@ BUILT_IN_ASSIGNORS: Final = frozenset({"range", "roundrobin", "sticky", "coopera
 An upgrade drops the user data in the members' assignments. These assignors work without that data.
 """
 OUTDATED_HASH: Final = 0
-"""A metadata hash that matches no real topics, which forces a new group epoch and a new assignment."""
+"""A metadata hash that matches no real set of topics. Giving a group this hash forces a new group epoch and a new
+assignment.
+"""
 
 # ---- from classic to consumer
 

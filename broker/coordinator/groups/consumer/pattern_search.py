@@ -1,8 +1,8 @@
 """Finds the topics that match the regular expressions in members' subscriptions.
 
-A search runs in the background, a few topic names at a time. It covers all expressions of a group, so that its members
-rebalance only once. It is repeated when there is a new expression, after topics are created, and periodically. A
-member's request starts the search, and topics that this member may not describe are left out. Counterparts:
+A search runs in the background, a few topic names at a time. It covers all expressions of a group, so that the group's
+members rebalance only once. It is repeated when there is a new expression, after topics are created, and periodically.
+A member's request starts the search, and topics that this member may not describe are left out. Counterparts:
 TopicRegexResolver, maybeUpdateRegularExpressions of GroupMetadataManager.
 """
 
@@ -68,7 +68,7 @@ class PatternSearches:
         """Starts matching the group's regular expressions against all topics, if an expression is new or a refresh is
         due.
 
-        `pattern` is the expression of the member that sent the request, or empty if it has none.
+        `pattern` is the expression of the member that sent the request, or empty if that member has none.
         """
         group_id = group.group_id
         is_needed = bool(pattern or group.pattern_subscribers) and group_id not in self._running

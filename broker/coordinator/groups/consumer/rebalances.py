@@ -2,7 +2,8 @@
 reconciles the member.
 
 This module does not change a group directly. It creates records, which change the group when they are replayed. All
-records of a request form one batch. Counterpart: the consumer half of GroupMetadataManager, TargetAssignmentBuilder.
+records of a request form one batch. Counterpart: TargetAssignmentBuilder, and the consumer group methods of
+GroupMetadataManager.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ from protocol.coordinator.serde import CoordinatorRecord
 from protocol.ids import Uuid
 
 WithholdPartitions: TypeAlias = Callable[[ConsumerGroup, ConsumerMember, int], Partitions]
-"""A function that returns the partitions to withhold from a member for now, even if no other member owns them."""
+"""A function that returns the partitions that a member must not get yet, even if they have no other owner."""
 
 
 class MemberUpdate(NamedTuple):
@@ -72,8 +73,8 @@ class ConsumerRebalancer:
     def reconcile_member(
         self, group: ConsumerGroup, change: MemberUpdate, reported: Reported, now_ms: int, new: list[CoordinatorRecord]
     ) -> ConsumerMember:
-        """Moves a member towards its target assignment, and returns the member's next state. Appends the records to
-        `new`.
+        """Moves a member towards its target assignment, and returns the member's next state. Appends the resulting
+        coordinator records to `new`.
         """
         before, after, present = change
         if present is before and after == before and self.is_up_to_date(group, after):

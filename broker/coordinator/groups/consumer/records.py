@@ -70,14 +70,14 @@ def pattern_tombstone(group_id: str, pattern: str) -> CoordinatorRecord:
 
 
 def partition_metadata_tombstone(group_id: str) -> CoordinatorRecord:
-    """Returns a tombstone for the partition metadata record that Apache Kafka before 4.1 wrote."""
+    """Returns a tombstone for a group's partition metadata record. Only Apache Kafka before 4.1 wrote these."""
     return _record(ConsumerGroupPartitionMetadataKey(group_id=group_id))
 
 
 def group_tombstones(group_id: str, member_ids: Iterable[str], patterns: Iterable[str]) -> list[CoordinatorRecord]:
     """Returns the tombstones that delete a whole group.
 
-    Their order matters: Apache Kafka fails to load a log that has them in another order.
+    The order matters: Apache Kafka fails to load a log in which these tombstones are ordered differently.
     """
     members = list(member_ids)
     return [

@@ -32,7 +32,8 @@ class ConsumerRequests:
     ) -> ResultOrFuture[ConsumerGroupHeartbeatResponse]:
         """Handles a ConsumerGroupHeartbeat.
 
-        `hidden` takes topic names, and returns those that the sender is not authorized to describe.
+        `hidden` is a function that takes topic names, and returns the ones that the sender is not authorized to
+        describe.
         """
         if not self._shards.is_active:
             return ConsumerGroupHeartbeatResponse(error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE)

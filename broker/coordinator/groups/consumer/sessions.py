@@ -46,8 +46,8 @@ class ConsumerSessions(MemberSessions[ConsumerGroup, ConsumerMember]):
         super().__init__(groups, topics, settings, timers)
         self._member_epochs = member_epochs
         self._joining: set[tuple[str, str]] = set()
-        """The (group id, member id) of each classic member that was told to rejoin. The deadline for its JoinGroup is
-        not extended if it is told again.
+        """The (group id, member id) of each classic member that was told to rejoin. Telling such a member to do so
+        again does not extend the deadline for its JoinGroup.
         """
 
     def _session_timeout_ms(self, group_id: str, member: ConsumerMember) -> int:
@@ -67,7 +67,7 @@ class ConsumerSessions(MemberSessions[ConsumerGroup, ConsumerMember]):
             self._set_deadline(_JOIN, group_id, member.member_id, timeout_ms, "has not joined in time")
 
     def await_sync(self, group_id: str, member: ConsumerMember) -> None:
-        """Starts the deadline for a classic member's SyncGroup, after it has joined."""
+        """Starts the deadline by which a classic member must send SyncGroup. Call this after the member has joined."""
         self._joining.discard((group_id, member.member_id))
         self._cancel(group_id, member.member_id, _JOIN)
         self._set_deadline(_SYNC, group_id, member.member_id, member.rebalance_timeout_ms, "sent no SyncGroup")
@@ -102,7 +102,9 @@ class ConsumerSessions(MemberSessions[ConsumerGroup, ConsumerMember]):
     def downgrade(
         self, group: ConsumerGroup, members: Collection[ConsumerMember], reply: T, now_ms: int, *, must_rebalance: bool
     ) -> CoordinatorResult[T]:
-        """Replaces the consumer group with a classic group that has `members`, in one batch of records."""
+        """Replaces the consumer group with a classic group that has `members`. The change is written as one batch of
+        records.
+        """
         group_id, before = group.group_id, list(group.members.values())
         logger.info("group %s: no member uses the new protocol any more, it becomes a classic group", group_id)
         version = self._settings.group_value_version

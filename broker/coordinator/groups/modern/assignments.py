@@ -19,7 +19,7 @@ partition.
 
 
 class TopicPartitions(Protocol):
-    """A topic id with partition numbers, as they appear in requests and records."""
+    """A topic id with partition numbers, in the form that requests and coordinator records use."""
 
     topic_id: Uuid
     partitions: list[int]
@@ -30,7 +30,9 @@ def partitions_of(listed: Iterable[TopicPartitions]) -> Partitions:
 
 
 def listed_as(kind: Callable[..., T], partitions: Mapping[Uuid, Collection[int]]) -> list[T]:
-    """Converts partitions into a sorted list of `kind` structs, one per topic, for a record or message."""
+    """Converts partitions into a sorted list of `kind` structs, one per topic. Coordinator records and protocol
+    messages list partitions in this form.
+    """
     return [kind(topic_id=topic_id, partitions=sorted(partitions[topic_id])) for topic_id in sorted(partitions)]
 
 
@@ -53,7 +55,7 @@ def are_within(listed: Iterable[TopicPartitions], owned: OwnedPartitions) -> boo
 
 
 def has_any(listed: Iterable[TopicPartitions], owned: OwnedPartitions) -> bool:
-    """Whether one of the listed partitions is among the owned ones."""
+    """Whether any partition in `listed` is also in `owned`."""
     return any(not owned.get(each.topic_id, {}).keys().isdisjoint(each.partitions) for each in listed)
 
 

@@ -1,5 +1,5 @@
-"""The common base of consumer and streams groups: static members, and offset commits fenced by member epoch. Share
-groups have neither."""
+"""The base class of consumer and streams groups. It tracks static members, and checks the member epoch of offset
+commits. Share groups have neither static members nor offset commits."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ class CommittingGroup(GroupWithEpochs[E, T]):
 
         Kafka counts only from the commit time. If a topic gets no new records, the last commit can be older than the
         retention period. Kafka can then delete the offset as soon as the group becomes empty, even during a short
-        restart.
+        restart of the consumers.
         """
         return max(commit_timestamp_ms, self.recorded_ms) if self.is_empty else commit_timestamp_ms
 

@@ -21,7 +21,7 @@ JOINING_EPOCH: Final = 0
 """The member epoch with which a member joins, or rejoins after being fenced."""
 LEAVING_EPOCH: Final = -1
 STATIC_LEAVING_EPOCH: Final = -2
-"""The epoch with which a static member leaves temporarily. It keeps its partitions until its session ends."""
+"""The epoch with which a static member leaves temporarily. The member keeps its partitions until its session ends."""
 
 
 class MemberState(IntEnum):
@@ -52,7 +52,7 @@ class MemberWithEpoch(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ModernMember(MemberWithEpoch, frozen=True, kw_only=True):
-    """A member that subscribes to topics and is assigned partitions, unlike a streams member, which gets tasks."""
+    """A member that subscribes to topics and is assigned partitions. A streams member is assigned tasks instead."""
 
     topics: frozenset[str] = frozenset()
     """The names of the topics that the member subscribes to."""

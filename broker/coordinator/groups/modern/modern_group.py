@@ -57,7 +57,7 @@ class GroupWithEpochs(Generic[E, T]):
         self.group_id = group_id
         self.epoch = FIRST_EPOCH
         self.metadata_hash = 0
-        """The hash of the subscribed topics' metadata when the group epoch was last bumped."""
+        """The hash of the subscribed topics' metadata, as of the last bump of the group epoch."""
         self.recorded_ms = 0
         """The timestamp of the last record that stored the group epoch. Such a record is written at each change of
         membership.
@@ -122,7 +122,7 @@ class GroupWithEpochs(Generic[E, T]):
         return member
 
     def may_assign(self, now_ms: int, interval_ms: int) -> bool:
-        """Whether a new target assignment may be computed, because `interval_ms` has passed since the last one.
+        """Whether `interval_ms` has passed since the last target assignment, so that a new one may be computed.
 
         Also true if the clock has been set back since then.
         """

@@ -25,7 +25,7 @@ class ModernGroups(Generic[G, D]):
     sessions: MemberSessions[G, Any]
 
     def __init__(self, all_groups: Groups) -> None:
-        """Creates an empty set of groups of one type. `all_groups` includes the shard's groups of other types."""
+        """Creates an empty set of groups of one type. `all_groups` has the shard's groups of every type."""
         self.groups: dict[str, G] = {}
         self._all_groups = all_groups
 
@@ -44,8 +44,8 @@ class ModernGroups(Generic[G, D]):
     def group(self, group_id: str, *, may_create: bool = False) -> G:
         """Returns the group with this id. Raises GROUP_ID_NOT_FOUND if the group is missing or has another type.
 
-        With `may_create`, a missing group is created. It becomes part of the shard only when its first record is
-        replayed.
+        With `may_create`, a missing group is created. The new group becomes part of the shard only when its first
+        record is replayed.
         """
         if group_id in self.groups:
             return self.groups[group_id]
@@ -98,7 +98,8 @@ class ModernGroups(Generic[G, D]):
     def _member(self, group: G, member_id: str) -> Any:
         """Returns the member to which a replayed record applies, or a blank member if the id is unknown.
 
-        A member has a metadata record and an assignment record, and after compaction either may be replayed first.
+        A member is stored as a metadata record and an assignment record. After compaction, either record may be
+        replayed first.
         """
         return group.members.get(member_id) or self.records.member_class(member_id=member_id)
 

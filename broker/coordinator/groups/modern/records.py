@@ -1,6 +1,5 @@
-"""The records that consumer, share and streams groups have in common. Each group type stores them under its own record
-types.
-"""
+"""Builds the coordinator records that consumer, share and streams groups all need. Each kind of group uses its own
+key and value types."""
 
 from __future__ import annotations
 
@@ -17,7 +16,7 @@ logger = logging.getLogger(__name__)
 
 @dataclass(frozen=True, kw_only=True)
 class GroupRecords(Generic[E, T]):
-    """The record types that one kind of group uses, and the functions that convert members to records and back."""
+    """The record types that one kind of group uses, and the functions that write and read its members' records."""
 
     epoch_key: type[Any]
     member_key: type[Any]
@@ -40,7 +39,7 @@ class GroupRecords(Generic[E, T]):
     def target_records(
         self, group: GroupWithEpochs[E, T], target: Mapping[str, T], epoch: int, now_ms: int, assignor: str
     ) -> list[CoordinatorRecord]:
-        """Returns the records of a new target assignment. A member whose target is unchanged gets no record."""
+        """Returns the records that store a new target assignment. They omit members whose target is unchanged."""
         group_id = group.group_id
         changed = [
             self.target_record(group_id, *each) for each in target.items() if group.target.get(each[0]) != each[1]

@@ -1,4 +1,4 @@
-"""Removes the members of consumer, share and streams groups that leave or miss a deadline.
+"""Removes a member from its consumer, share or streams group when the member leaves or misses a deadline.
 
     session      A member that sends no heartbeat within the session timeout is removed.
     revocation   So is one that does not revoke its partitions or tasks within its rebalance timeout.
@@ -32,7 +32,9 @@ REVOCATION: Final = "revocation"
 
 class MemberSessions(Generic[G, E]):
     kind: str
-    """The group type's name, which keeps its timer keys apart from those of other types."""
+    """The name of the group type. It is part of each timer key, so that the keys of different group types never
+    collide.
+    """
     records: GroupRecords[E, Any]
     assigned_name = "partitions"
 
@@ -52,7 +54,7 @@ class MemberSessions(Generic[G, E]):
         raise NotImplementedError
 
     def open(self, group_id: str, member: E) -> None:
-        """Starts the session timer and any other deadline of a member that this coordinator has not tracked before."""
+        """Starts tracking a member: starts its session timer and, if needed, its revocation timer."""
         self.prolong(group_id, member)
         self.await_revocation(group_id, member)
 
@@ -65,7 +67,7 @@ class MemberSessions(Generic[G, E]):
         self._set_deadline(SESSION, group_id, member.member_id, timeout_ms, "missed its session timeout")
 
     def await_revocation(self, group_id: str, member: E) -> None:
-        """Starts the timer within which a member must revoke its partitions or tasks.
+        """Starts the timer that limits how long a member may take to revoke its partitions or tasks.
 
         Cancels the timer if the member has nothing to revoke.
         """
@@ -102,7 +104,7 @@ class MemberSessions(Generic[G, E]):
     def _reopen(self, group_id: str, members: Collection[E]) -> None:
         """Restarts the session timers of members whose removal could not be written to the log.
 
-        These members stay in the group.
+        Because the write has failed, these members are still in the group.
         """
         group = self._groups.get(group_id)
         for member in members:
@@ -114,7 +116,7 @@ class MemberSessions(Generic[G, E]):
     ) -> None:
         """Schedules a member's removal after a timeout.
 
-        With `epoch`, a member that is no longer in that epoch at the timeout is not removed.
+        If `epoch` is given, the member is removed only if it still has that epoch when the timeout expires.
         """
 
         def expire(now_ms: int) -> CoordinatorResult[None]:

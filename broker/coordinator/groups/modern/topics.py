@@ -1,9 +1,9 @@
 """Topic metadata for consumer, share and streams groups.
 
-A group records a hash of the topics that it uses: their ids, their partitions, and the racks of the replicas. If the
+A group stores a hash of the topics that it uses: their ids, their partitions, and the racks of the replicas. If the
 hash of the current metadata differs, the group needs a new assignment. The hash function is the same as Apache Kafka's.
 So a group keeps its assignment when its coordinator moves between an Apache Kafka broker and this broker. Counterparts:
-CoordinatorMetadataImage, computeGroupHash and computeTopicHash of Utils; KIP-1101.
+CoordinatorMetadataImage, Utils.computeGroupHash, Utils.computeTopicHash; KIP-1101.
 """
 
 from __future__ import annotations
@@ -46,8 +46,8 @@ class TopicMetadataCache:
     def offset(self) -> int:
         """The metadata log offset of the current metadata image.
 
-        When a subscription's regular expression is matched against the topics, this offset is stored with the result.
-        It later shows whether topics have been created since.
+        When a subscription's regular expression is matched against the topics, this offset is stored with the result. A
+        later comparison with `created_offset` shows whether a topic has been created since the match.
         """
         return self._image().offset
 

@@ -1,4 +1,4 @@
-"""The assignor `simple`: every partition gets a member, and every member a partition.
+"""The assignor `simple`: every partition gets at least one member, and every member gets at least one partition.
 
 Topics with the same subscribers form one pool of partitions. Each pool is distributed by these rules:
 

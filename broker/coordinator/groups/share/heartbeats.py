@@ -2,7 +2,7 @@
 
 This module only produces records. They change the group when they are replayed.
 
-The group epoch is bumped when subscriptions or topics change, and when the share state of more partitions has been
+The group epoch is bumped when subscriptions or topics change, and when further partitions have had their share state
 initialized. Counterpart: shareGroupHeartbeat of GroupMetadataManager.
 """
 
@@ -37,13 +37,13 @@ SHORT_INTERVAL_MS: Final = 500
 A member receives its partitions in a heartbeat response, so a short interval lets the member start sooner. Apache Kafka
 uses the normal interval here.
 
-An even shorter interval could break a test in Apache Kafka's test suite. Right after a member's first poll, that test
+An interval below this value could break one of Apache Kafka's tests. Right after a member's first poll, that test
 asserts that the member has no share session. The assertion could fail if the member already had its partitions.
 """
 SHORT_INTERVALS_FOR_MS: Final = 3000
 """The time limit for using `SHORT_INTERVAL_MS` while the share coordinator initializes a group's partitions.
 
-The time counts from the last record that stored the group epoch.
+The period starts at the timestamp of the group's latest epoch record.
 """
 
 
@@ -106,7 +106,8 @@ class _Heartbeat:
     def _sender(self, request: ShareGroupHeartbeatRequest) -> ShareMember:
         """Returns the state that the sending member had before this heartbeat. Raises ApiError to reject the member.
 
-        The member's previous epoch is accepted too, because the response with its current epoch may have been lost.
+        The member may have missed the response with its current epoch. So a request with its previous epoch is
+        accepted too.
         """
         group, member_id, epoch = self._group, request.member_id, request.member_epoch
         size_max = self._groups.settings.share_group_size_max
@@ -140,7 +141,7 @@ class _Heartbeat:
         return group.epoch + 1
 
     def _reconcile(self, member: ShareMember, epoch: int) -> ShareMember:
-        """Returns the member after giving it the partitions of its target assignment.
+        """Gives the member the partitions of its target assignment, and returns the updated member.
 
         Topics that the member no longer subscribes to are left out.
         """
@@ -169,7 +170,8 @@ class _Heartbeat:
         return is_first or group.may_assign(self._now_ms, self._timings.assignment_interval_ms)
 
     def _assign(self, updated: ShareMember, epoch: int) -> Partitions:
-        """Computes a new target assignment and creates its records. Returns the partitions of the member `updated`."""
+        """Computes a new target assignment, and adds the coordinator records that store it. Returns the partitions that
+        it gives to the member `updated`."""
         group, topics = self._group, self._groups.topics
         members = {**group.members, updated.member_id: updated}.values()
         ids = {names: topics.ids(names) for names in {member.topics for member in members}}

@@ -2,9 +2,9 @@
 
 Changing the share state of partitions takes three steps:
 
-1. The group's shard logs the intended change.
+1. The group's shard writes the intended change to its log.
 2. The share coordinator is called.
-3. The shard logs the result.
+3. The shard writes the result to its log.
 
 Each group runs one such change at a time, so a deletion never overtakes an initialization. Heartbeats do not wait for
 these changes. Counterpart: the share half of GroupCoordinatorService.
@@ -141,9 +141,9 @@ class ShareRequests:
     async def read_batches(self, summaries: Results) -> Results:
         """Reads the full share state of partitions, including the delivery state of each batch of records.
 
-        `summaries` is a result of the method `summaries`, and has each partition's stored leader epoch. A read request
-        must name a leader epoch, and this method sends the stored epoch. Sending a newer epoch would do harm: the share
-        coordinator would store that epoch, and then reject the partition's leader as outdated.
+        The argument `summaries` comes from the method of the same name, and contains each partition's stored leader
+        epoch. A read request must name a leader epoch, and this method sends the stored epoch. Sending a newer epoch
+        would do harm: the share coordinator would store that epoch, and then reject the partition's leader as outdated.
         """
         return await self._call({key: Read(summary.leader_epoch) for key, summary in summaries.items()})
 
@@ -166,7 +166,7 @@ class ShareRequests:
     async def delete_offsets(self, group_id: str, topic_ids: Collection[Uuid]) -> dict[Uuid, StateResult]:
         """Deletes a group's share state in the given topics.
 
-        Returns a result by topic id, for the topics in which the group has state.
+        Returns the results by topic id. Topics in which the group has no state are left out.
         """
         self._check(group_id)
         async with self._lock(group_id):

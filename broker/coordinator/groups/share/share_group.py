@@ -1,4 +1,4 @@
-"""A share group: its members, and the partitions that have a state at the share coordinator (KIP-932).
+"""A share group: its members, and the partitions for which the share coordinator holds state (KIP-932).
 
 A partition may be assigned to several members at once. So no member waits for another, and each takes its target
 assignment with its next heartbeat. The group has no offsets in `__consumer_offsets`, and never expires. Counterpart:
@@ -31,8 +31,8 @@ class ShareGroup(ModernGroup[ShareMember]):
         self.is_verified = False
         """Whether the share state of the group's initialized partitions is confirmed to exist.
 
-        The share coordinator may have lost that state. So the group coordinator confirms the state each time after
-        loading the group. This flag is kept only in memory.
+        The share coordinator may have lost that state. So the group coordinator confirms the state again whenever it
+        has loaded the group. This flag is kept only in memory.
         """
         self._covered: Partitions | None = None
 

@@ -1,4 +1,4 @@
-"""The share groups of a shard: their records in the log, and the sessions of their members."""
+"""Manages the share groups of one group coordinator shard: their stored state and their members' sessions."""
 
 from __future__ import annotations
 
@@ -90,7 +90,7 @@ class ShareGroups(ModernGroups[ShareGroup, DescribedGroup]):
         self.counters = counters
         self.sessions = ShareSessions(self.groups, topics, settings, timers)
         self.initialize: Callable[[str], None] = lambda group_id: None
-        """Starts initializing the share state of a group's partitions. The coordinator sets this callback."""
+        """Starts initializing the share state of the group with the given id. The coordinator sets this callback."""
         self._timers = timers
         self._sweeps_count = 0
 
@@ -132,7 +132,7 @@ class ShareGroups(ModernGroups[ShareGroup, DescribedGroup]):
     # ---- deleted topics
 
     def drop_deleted_topics(self, delay_ms: int = 0) -> None:
-        """Removes the partitions of deleted topics from each share group's list of partitions with share state."""
+        """Makes each share group forget that it has share state for the partitions of deleted topics."""
 
         def records_for(group_id: str) -> Sequence[CoordinatorRecord]:
             group, image = self.groups.get(group_id), self.topics.image

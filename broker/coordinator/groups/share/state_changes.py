@@ -37,7 +37,7 @@ def begin_initializing(groups: ShareGroups, group_id: str) -> CoordinatorResult[
 
     The group keeps a list of its initialized partitions, and normally those partitions get no call. But the share
     coordinator may have lost their state. So a group coordinator that has just loaded the group returns calls for all
-    partitions. This continues until one round of calls has fully succeeded (`ShareGroup.is_verified`).
+    partitions. It keeps doing so until one round of calls has fully succeeded (`ShareGroup.is_verified`).
     """
     group, image = groups.group(group_id), groups.topics.image
     initialized = group.tracked.only(image.by_id).initialized

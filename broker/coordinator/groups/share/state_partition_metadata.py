@@ -1,8 +1,8 @@
 """The partitions of a share group that have, or may have, a state at the share coordinator.
 
-The group records its intention before it calls the share coordinator, and the result afterwards. So even if a failure
-interrupts the call, the group knows every partition whose state it may later have to delete. Counterpart:
-ShareGroupStatePartitionMetadataInfo.
+Before the group asks the share coordinator to create or delete state, the group records what it will ask for. After the
+call, it records the result. So even if a failure interrupts the call, the group knows every partition whose state it
+may later have to delete. Counterpart: ShareGroupStatePartitionMetadataInfo.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from protocol.ids import Uuid
 class StatePartitionMetadata(NamedTuple):
     initializing: Partitions = NOTHING_ASSIGNED
     initialized: Partitions = NOTHING_ASSIGNED
-    """The partitions whose share state is initialized. Only these are assigned to members."""
+    """The partitions whose share state is initialized. Only these partitions are assigned to members."""
     deleting: frozenset[Uuid] = frozenset()
 
     @property

@@ -31,7 +31,8 @@ def describe_group(group: StreamsGroup) -> DescribedGroup:
 
 
 def _internal_partition_counts(group: StreamsGroup, topology: Topology) -> Mapping[str, int]:
-    """Maps the application's internal topics to their partition counts. Empty until all of these topics exist."""
+    """Maps the Streams application's internal topics to their partition counts. Empty until all of these topics
+    exist."""
     try:
         _, layout = group.layout(topology)
     except ApiError:  # The members get this error. The description helps to find its cause.

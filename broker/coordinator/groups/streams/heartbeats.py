@@ -113,7 +113,8 @@ class StreamsHeartbeats:
     def _group(self, request: Request, new: list[CoordinatorRecord]) -> StreamsGroup:
         """Returns the heartbeat's group.
 
-        If the member is joining, a missing group is created. It replaces any empty classic group with the same id.
+        If the member is joining, a missing group is created. The new group replaces any empty classic group with the
+        same id.
         """
         group_id, is_joining = request.group_id, request.member_epoch == JOINING_EPOCH
         group = self._groups.get(group_id)
@@ -132,10 +133,10 @@ class StreamsHeartbeats:
     def _member(
         self, group: StreamsGroup, request: Request, reported: Tasks | None, new: list[CoordinatorRecord]
     ) -> tuple[str, StreamsMember]:
-        """Finds or creates the member that sent a heartbeat. Returns (stored id, member).
+        """Finds or creates the member that sent a heartbeat. Returns (previous id, member).
 
-        `member` is the state to which the request's changes will be applied. The stored id is normally that member's
-        id. For a restarted static member the two differ: the stored id is the old id, and `member` has the new one.
+        `member` is the state to which the request's changes will be applied. The previous id normally equals the id in
+        `member`. The ids differ only if a static member has restarted with a new id.
         """
         member_id, instance_id = request.member_id, request.instance_id
         if request.member_epoch != JOINING_EPOCH:

@@ -1,8 +1,9 @@
 """Uses the existing topics to compute each subtopology's task count and each internal topic's partition count.
 
-    repartition topic   It has as many partitions as the widest input of the subtopology that writes it, unless the
-                        application gives a number.
-    copartition group   Topics that are joined must have equally many partitions. Repartition topics among them adapt.
+    repartition topic   Its partition count is the highest count among the inputs of the subtopology that writes it,
+                        unless the application gives a number.
+    copartition group   Topics that are joined must have equally many partitions. The counts of repartition topics are
+                        adjusted to match.
     changelog topic     It has a partition for each task of its subtopology.
 
 Whenever Apache Kafka can compute the partition counts, this module computes the same ones. That way, this broker and
@@ -73,10 +74,10 @@ def _layout(topology: Topology, existing: Mapping[str, int], *, joins_follow_oth
     """Computes a topology's task counts and internal topics. Raises `_MismatchError` if partition counts conflict.
 
     `joins_follow_others` matters only for a join whose inputs are all repartition topics. Such a join takes its
-    partition count from repartition topics that have an explicit count. The flag says which of these topics are
-    considered:
+    partition count from repartition topics that have an explicit count. The flag says which topics with an explicit
+    count are considered:
 
-    - True: all of them in the topology, as in Kafka.
+    - True: all such topics in the topology, as in Kafka.
     - False: only those that the join reads.
     """
     subtopologies = topology.subtopologies.values()

@@ -1,5 +1,5 @@
-"""A member of a streams group: one thread of an application. The threads of one instance share a process id, and a
-directory for their state. Counterparts: StreamsGroupMember, MemberTaskOffsets."""
+"""A member of a streams group: one thread of an application. The threads of one instance share a process id and a state
+directory. Counterparts: StreamsGroupMember, MemberTaskOffsets."""
 
 from __future__ import annotations
 
@@ -38,8 +38,8 @@ class StreamsMember(MemberWithEpoch, frozen=True, kw_only=True):
 class TaskOffsets(NamedTuple):
     """How far a member has restored the state of its tasks, as it last reported. This is kept only in memory.
 
-    `reached` has each task's current offset, and `ends` has its end offset. Both are sums over the task's changelog
-    topics.
+    `reached` has each task's current offset, and `ends` has each task's end offset. Both are sums over the task's
+    changelog topics.
     """
 
     reached: Mapping[Task, int] = {}

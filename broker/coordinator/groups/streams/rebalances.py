@@ -1,9 +1,9 @@
 """Bumps the epoch of a streams group, and computes the target assignment for the new epoch.
 
-An epoch begins when the members, the topics or the settings of the assignor change. When an empty group gets a member,
-the first assignment is delayed so that more members can join. Each later assignment waits until the assignment interval
-has passed since the previous one. The methods only produce records; the stored state changes when the records are
-replayed. Counterpart: the streams part of GroupMetadataManager.
+A new epoch begins after a change in the members, the topics or the assignor's settings. When an empty group gets a
+member, the first assignment is delayed so that more members can join. Each later assignment waits until the assignment
+interval has passed since the previous one. The methods only produce records; the stored state changes when the records
+are replayed. Counterpart: the streams part of GroupMetadataManager.
 """
 
 from __future__ import annotations

@@ -3,8 +3,8 @@
 First the member revokes the tasks that are moving to other members, and keeps its old epoch until it has done so. Then
 it gets each new task as soon as the task's previous owner has released it. No two members run a task at once. Two
 members of the same process never hold the same task, not even as active and standby. They would otherwise share the
-task's state directory. If a task only changes its role, it is not revoked first, and so keeps its state in memory. The
-functions have no side effects. Counterpart: CurrentAssignmentBuilder.
+task's state directory. If a task only changes its role, it is not revoked first, and so keeps its state in memory. This
+module's functions have no side effects. Counterpart: CurrentAssignmentBuilder.
 """
 
 from __future__ import annotations

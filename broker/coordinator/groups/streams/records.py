@@ -57,7 +57,7 @@ def topology_record(group_id: str, value: StreamsGroupTopologyValue) -> Coordina
 
 
 def group_tombstones(group_id: str) -> list[CoordinatorRecord]:
-    """Returns the tombstones that delete a group without members.
+    """Returns the tombstones that delete an empty streams group.
 
     Their order matters: Apache Kafka fails to load a log in which the first two tombstones are swapped.
     """

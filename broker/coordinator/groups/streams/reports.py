@@ -1,5 +1,5 @@
 """Reads and validates the contents of a StreamsGroupHeartbeat: a member's metadata, the tasks that it holds, and the
-state on its disk.
+task state on its local disk.
 
 A member sends a field when it joins, and afterwards only when the field has changed. The functions raise ApiError for
 invalid contents.

@@ -155,7 +155,7 @@ class _Plan:
         return True
 
     def _spread(self, tasks: Iterable[Task], share: _Quota) -> None:
-        """Assigns each task to the least loaded process that does not have the task yet.
+        """Assigns each task to the least loaded Kafka Streams process that does not have the task yet.
 
         Within that process, the task goes to the member with the fewest tasks.
         """

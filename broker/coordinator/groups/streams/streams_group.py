@@ -1,8 +1,8 @@
 """A streams group (KIP-1071): its state, and the rules for its offsets.
 
-Only `put` and `remove` change the members, when records are replayed. A streams group has the same states as a consumer
-group, and one more: it is NotReady while topics of its topology are missing or have the wrong numbers of partitions.
-Counterpart: StreamsGroup.
+The members change only when records are replayed, through `put` and `remove`. A streams group has the same states as a
+consumer group, and one more: it is NotReady while topics of its topology are missing or have the wrong numbers of
+partitions. Counterpart: StreamsGroup.
 """
 
 from __future__ import annotations
@@ -47,8 +47,8 @@ class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
         """
         self.topology: Topology | None = None
         self.holders: dict[Task, set[str]] = {}
-        """For each task, the ids of the members that hold it in any role. This includes members that have yet to revoke
-        it."""
+        """For each task, the ids of the members that hold it in any role. This includes members that have yet to give
+        the task up."""
         # The rest is soft state.
         self.task_offsets: dict[str, TaskOffsets] = {}
         self.shutdown_by: str | None = None
@@ -126,7 +126,7 @@ class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
 
     def layout(self, topology: Topology) -> tuple[int, TopologyLayout]:
         """Returns (hash, layout) for a topology. The hash covers the current metadata of the topology's topics. The
-        layout describes its tasks and internal topics.
+        layout describes the topology's tasks and internal topics.
 
         `topology` is the group's current topology, or the first topology of a new group.
         """
@@ -170,7 +170,9 @@ class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
         return not self.is_empty and (self.topology is None or topic in self.topology.readers)
 
     def check_classic_join(self) -> None:
-        """Rejects a classic member unless the group is empty: applications may change protocol only while stopped."""
+        """Rejects a member that uses the classic group protocol, unless the group is empty. An application may change
+        its protocol only while it is stopped.
+        """
         if not self.is_empty:
             raise ApiError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
 
@@ -224,7 +226,7 @@ class Endpoints:
         """Returns an entry for each member that has an endpoint: the endpoint, and the partitions that the member
         hosts.
 
-        Entries are cached, because every member asks for the list after each change.
+        Entries are cached, because every member asks for the whole list whenever the list changes.
         """
         bases = [
             _EntryInputs(each.endpoint, each.assigned, metadata_hash) for each in members if each.endpoint is not None

@@ -1,4 +1,4 @@
-"""The streams groups of a shard: their records in the log, and their requests."""
+"""Holds the streams groups of one coordinator shard, replays their records from the log, and describes the groups."""
 
 from __future__ import annotations
 

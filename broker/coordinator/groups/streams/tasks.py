@@ -1,4 +1,4 @@
-"""Tasks, which a streams group assigns in place of partitions.
+"""The tasks of a streams group. Its members are assigned tasks rather than partitions.
 
 A task is a subtopology together with a partition number. The task reads that partition in all of the subtopology's
 source topics. A member holds a task in one of three roles: active, standby or warm-up. Counterparts: TaskId,
@@ -17,7 +17,7 @@ Task: TypeAlias = tuple[str, int]
 
 
 class TaskIds(Protocol):
-    """The tasks of one subtopology, in the form in which requests and records list them."""
+    """The tasks of one subtopology, as they are listed in requests and log records."""
 
     subtopology_id: str
     partitions: list[int]
@@ -31,12 +31,14 @@ class Tasks(NamedTuple):
     warmup: frozenset[Task] = frozenset()
     """The tasks that the member is preparing to take over, by restoring their state.
 
-    No assignor of Kafka 4.4 assigns warm-up tasks.
+    In Kafka 4.4, no assignor assigns warm-up tasks.
     """
 
     @classmethod
     def of(cls, *roles: Iterable[TaskIds]) -> Tasks:
-        """Builds a `Tasks` from the lists of active, standby and warm-up tasks in a request or record."""
+        """Builds a `Tasks` from three lists in a request or log record: the active, the standby and the warm-up
+        tasks.
+        """
         return cls(*map(tasks_in, roles))
 
     @property
@@ -53,7 +55,7 @@ class Tasks(NamedTuple):
     def listed(self, make: Callable[..., T]) -> list[list[T]]:
         """Returns three lists for a Kafka message: the active, the standby and the warm-up tasks.
 
-        Each list has one entry per subtopology, which is built by calling `make`.
+        Each list has one entry per subtopology. `make` is called to build each entry.
         """
         return [
             [make(subtopology_id=name, partitions=partitions) for name, partitions in by_subtopology(role).items()]
@@ -71,7 +73,7 @@ def tasks_in(listed: Iterable[TaskIds]) -> frozenset[Task]:
 def by_subtopology(tasks: Iterable[Task]) -> dict[str, list[int]]:
     """Returns the partition numbers of the tasks, by subtopology id.
 
-    Ids and numbers are sorted, so that equal sets of tasks give equal records.
+    Ids and numbers are sorted, so that the same set of tasks always produces the same log record.
     """
     partitions: dict[str, list[int]] = {}
     for subtopology_id, partition in sorted(tasks):

@@ -23,7 +23,7 @@ TopicInfo: TypeAlias = StreamsGroupTopologyValue.TopicInfo
 
 SUBTOPOLOGIES_MAX: Final = 2_000
 UNDECIDED: Final = 0
-"""The value of an internal topic's partition count or replication factor if the application does not specify one."""
+"""Stands for an internal topic's partition count or replication factor that the application has left unspecified."""
 
 
 class Topology:
@@ -39,7 +39,7 @@ class Topology:
 
     @classmethod
     def of_request(cls, topology: StreamsGroupHeartbeatRequest.Topology) -> Topology:
-        """Builds a topology from the one in a heartbeat request, which has the same fields as the stored record."""
+        """Converts a heartbeat request's topology. The request and the stored record use the same fields for it."""
         return cls(msgspec.convert(topology, StreamsGroupTopologyValue, from_attributes=True))
 
     def is_same(self, other: Topology) -> bool:
@@ -55,7 +55,8 @@ def internal_topics_of(subtopology: Subtopology) -> list[TopicInfo]:
 
 
 def topics_named(subtopologies: Iterable[Any]) -> list[str]:
-    """Returns the distinct names of all topics in the subtopologies of a request, record or description."""
+    """Returns the distinct names of all topics in the subtopologies. The subtopologies may come from a request, a
+    stored record or a group description."""
     names: dict[str, None] = {}
     for each in subtopologies:
         internal = (topic.name for topic in internal_topics_of(each))

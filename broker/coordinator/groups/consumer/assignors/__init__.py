@@ -1,4 +1,4 @@
 """The server-side assignors of consumer groups, all in `assignors.py`.
 
-A new assignor is a class here. `tests/kafka/oracle/groups` compares the assignors with Apache Kafka's.
+To add an assignor, add a class to that file. `tests/kafka/oracle/groups` compares the assignors with Apache Kafka's.
 """

@@ -56,9 +56,9 @@ def balance(
 
     This is for groups whose members subscribe to different topics.
 
-    Each free partition goes to the subscriber of its topic that has the fewest partitions. Then, topic by topic,
-    partitions move from the most loaded subscribers to the least loaded ones, until no topic can be balanced further.
-    Ties are broken as in Kafka, so both give the same assignment.
+    Each free partition goes to the member with the fewest partitions among its topic's subscribers. Then, topic by
+    topic, partitions move from the most loaded subscribers to the least loaded ones, until no topic can be balanced
+    further. Ties are broken as in Kafka, so the assignment is the same as Kafka's.
 
     Counterpart: org.apache.kafka.coordinator.group.assignor.UniformHeterogeneousAssignmentBuilder.
     """
@@ -227,7 +227,7 @@ def _share(assignment: Assignment, free: Mapping[Uuid, set[int]], partition_coun
 
 
 class RangeAssignor:
-    """Gives each member a range of every topic's partitions.
+    """Splits each topic's partitions into ranges, and gives one range to each subscriber.
 
     If two topics have the same partition count and the same subscribers, a member gets the same partition numbers in
     both. A join by key requires that.
