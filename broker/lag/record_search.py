@@ -38,8 +38,10 @@ class RecordSearch:
     async def find(self, image: MetadataImage, partition: TopicPartition, offsets: range) -> tuple[int, bool] | None:
         """Looks for the first readable record in `offsets`.
 
-        Returns (the record's offset, True) if a record was found, and otherwise (the offset that the search reached,
-        False). Returns None if the log could not be read.
+        Returns a pair: the offset that the search reached, and whether the batch at that offset has records. The search
+        reads only batch headers, so in a compacted batch the next record may have a higher offset.
+
+        Returns None if the search made no progress, for example because the log could not be read.
         """
         offset = offsets.start
         for size in READ_BYTES:

@@ -43,9 +43,9 @@ class History:
     def record(self, missing: Set[str]) -> str:
         """Returns the new value of the broker setting that stores the history of the cluster file's entries.
 
-        An entry is a user, a set of ACLs or a schema. The value is a comma-separated list with the digest of each entry
-        that has ever existed in the cluster. `missing` contains the digests of the declared entries that the cluster
-        lacks now.
+        An entry is a user, a set of ACLs or a schema. The value is a comma-separated list with the digests of the
+        entries that the file declares now, and that have ever existed in the cluster. `DIGESTS_MAX` limits the list's
+        length. `missing` contains the digests of the declared entries that the cluster lacks now.
         """
         never_existed = missing - self.existed
         digests = [each for each in dict.fromkeys(self._declared) if each not in never_existed]

@@ -38,7 +38,7 @@ def apply_option(
     """Applies --encrypt-backup: adds a backup encryption secret to the cluster key, and returns the new key.
 
     The secret is random, unless the user has supplied one (`given`). `key` is returned unchanged if the option is not
-    given, or if the backup is already encrypted.
+    given, or if `key` already has the secret of this backup.
     """
     if not options.encrypt_backup:
         return key

@@ -53,7 +53,7 @@ class DamageState:
     _lost_start_until = 0
     recorded_end = 0
     """How far the log is known to have once reached. When the log is loaded, this is set to the highest offset in its
-    recovery point, producer snapshots and leader epochs.
+    recovery point, producer snapshots and leader epochs. It stays 0 if the log is loaded without a manifest.
     """
     has_lost_active_segment = False
     """Whether the newest segment in the manifest was missing when the log was loaded."""

@@ -92,8 +92,8 @@ class _Deletions:
     This is set to True in two cases:
 
     - The group has any committed offset when one of its topics is deleted.
-    - A member sends a stale commit after the deletion. This case does not apply while the group is skipping its
-      rebalance (`_keeps_positions`).
+    - A member sends a stale commit after the deletion. This case does not apply if all of the commit's offsets are
+      negative, or while the group is skipping its rebalance (`_keeps_positions`).
     """
     has_new_partitions: bool = False
     """Whether a recreated topic has partitions that the group's assignment lacks.

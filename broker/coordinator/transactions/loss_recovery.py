@@ -14,8 +14,9 @@ recovers as follows:
 - Instead of receiving markers, each partition's leader asks the coordinator how to end the partition's open
   transactions (open_transactions.py). A transaction may have committed and still look open, because the partition lacks
   its marker. To recognize that case, the shard stores a `Commit` that identifies the records of each producer's last
-  committed transaction. The leader is told to commit if the open transaction matches that `Commit`. Otherwise the
-  leader is told to abort. (For an exception, see `_is_commit_without_evidence`.)
+  committed transaction. The leader is told to commit if the open transaction matches that `Commit`. Any other
+  transaction of a retired or unknown producer id is aborted. (For an exception, see `_is_commit_without_evidence`.)
+  A transaction that no loss has affected stays open.
 
 The recovery needs only the log and the metadata. So if it is interrupted, the next coordinator continues it.
 """

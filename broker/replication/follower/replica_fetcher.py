@@ -65,8 +65,8 @@ WAIT_GROWTH: Final = 0.1
 """How fast the `max_wait_ms` of fetches grows after partitions were added to the fetcher.
 
 When partitions are added, more partitions often follow soon. A fetch that is waiting at the leader would delay them. So
-`max_wait_ms` starts small: it is this fraction of the time since partitions were last added. For example, it is 200 ms
-if the last addition was two seconds ago.
+`max_wait_ms` starts small: it is limited to this fraction of the time since partitions were last added. For example, it
+is at most 200 ms if the last addition was two seconds ago.
 """
 REMOTE_LOOKUPS_MAX: Final = 8
 SYNC_WAIT_S: Final = 1.0
