@@ -113,9 +113,8 @@ def test_one_node_grows_to_three(kubernetes):
     cluster_id = await_healthy(kubernetes, voters=1)
     assert curl(kubernetes, f"http://{BOOTSTRAP}:8081/subjects") == "[]"
     key = kubernetes.kubectl("logs", "deployment/kafka-console").partition("access_key=")[2].split()[0]
-    assert "_schemas" in curl(
-        kubernetes, "-Lb", "", f"http://kafka-console.default.svc.cluster.local:8080/topics?access_key={key}"
-    )
+    topics = f"http://kafka-console.default.svc.cluster.local:8080/topics?internal=1&access_key={key}"
+    assert "_schemas" in curl(kubernetes, "-Lb", "", topics)
     assert "kafka_server_" in page(kubernetes, "kafka-0", "/metrics")
     with load(kubernetes, f"{BOOTSTRAP}:9092"):
         roll(kubernetes)
