@@ -13,6 +13,7 @@ from collections import Counter, deque
 import pytest
 
 from bench.churn_load import EXPIRY_S, SETTINGS, ChurnLoad
+from broker.coordinator.transactions import transaction_records
 from broker.environment.local_compactor import LocalCompactor
 from broker.series import history
 from tests.faults.simulation.loop import VirtualLoop
@@ -90,6 +91,11 @@ def test_churn_leaves_nothing_behind(monkeypatch):
     for limit in ("TOPICS_MAX", "GROUPS_MAX"):  # It fills the time series too, which would otherwise take a week.
         monkeypatch.setattr(history, limit, ROUNDS // 4)
     monkeypatch.setattr(history, "POINTS_KEPT", dict.fromkeys(history.POINTS_KEPT, 1))
+    # These two caches have limits that a few rounds would not reach.
+    monkeypatch.setattr("protocol.coordinator.partitioning.CACHED_IDS_MAX", 2)
+    schemas = transaction_records._partitions_schema
+    assert schemas.cache_info().maxsize is not None
+    monkeypatch.setattr(transaction_records, "_partitions_schema", functools.lru_cache(2)(schemas.__wrapped__))
     cluster = VirtualCluster(1, SETTINGS)
     (machine,) = cluster.machines
 
