@@ -189,4 +189,5 @@ def test_java_becomes_cooperative_in_two_steps(app, node, tmp_path):
         for assignors in (["Range"], ["CooperativeSticky", "Range"], ["CooperativeSticky"]):
             for number in (0, 1):
                 restart(number, *assignors)
-        assert app.describe()["assignor"] == "cooperative-sticky"
+        # A cooperative group rebalances a second time, and meanwhile it is described without an assignor.
+        wait_until(lambda: app.describe()["assignor"] == "cooperative-sticky", "the assignor is cooperative-sticky")
