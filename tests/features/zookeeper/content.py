@@ -8,7 +8,7 @@ from contextlib import closing
 from functools import partial
 from typing import Final
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
+from confluent_kafka import KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import (  # type: ignore[attr-defined]
     AclBinding,
     AclOperation,
@@ -27,6 +27,7 @@ from tests.support.librdkafka import Read, group_consumer, produce, read_topics
 from tests.support.waiting import DEADLINE_S, poll, wait_until
 
 TOPICS: Final = {"orders": 3, "compacted": 1, "settled": 2, "unfinished": 1}
+NO_COORDINATOR_YET = (KafkaError.NOT_COORDINATOR, KafkaError.COORDINATOR_LOAD_IN_PROGRESS)
 GROUPS: Final = {"billing": 40, "audit": 7}
 """With the offset of partition 0 of `orders`."""
 ACLS: Final = (
@@ -115,25 +116,27 @@ def _positions(bootstrap: str, group: str) -> list[TopicPartition] | None:
         try:
             return consumer.committed([TopicPartition("orders", 0)], timeout=DEADLINE_S)
         except KafkaException as error:
-            if error.args[0].code() not in (KafkaError.NOT_COORDINATOR, KafkaError.COORDINATOR_LOAD_IN_PROGRESS):
+            if error.args[0].code() not in NO_COORDINATOR_YET:
                 raise
             return None
 
 
 def next_of(bootstrap: str, group: str) -> int:
     """Consumes as a member of the group, from its committed offsets. Returns the first offset in partition 0."""
-    consumer: Consumer = group_consumer(bootstrap, group)
-    consumer.subscribe(["orders"])
-    try:
+    return wait_until(partial(_first_offsets, bootstrap, group), "a coordinator")[0]
+
+
+def _first_offsets(bootstrap: str, group: str) -> list[int] | None:
+    """Returns None if the coordinator has moved, as it may while the brokers of a cluster start."""
+    with closing(group_consumer(bootstrap, group)) as consumer:
+        consumer.subscribe(["orders"])
         while True:
             for message in consumer.consume(1, timeout=DEADLINE_S):
-                assert message.error() is None, message.error()
+                if (error := message.error()) is not None:
+                    assert error.code() in NO_COORDINATOR_YET, error
+                    return None
                 if message.partition() == 0:
-                    offset = message.offset()
-                    assert offset is not None
-                    return offset
-    finally:
-        consumer.close()
+                    return [message.offset()]
 
 
 # ---- what tools list
