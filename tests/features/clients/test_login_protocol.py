@@ -102,7 +102,7 @@ def test_an_unsupported_mechanism_is_rejected(ports: dict[str, int]) -> None:
     client, began_s = Client(ports["CLIENTS"]), time.monotonic()
     answer = client.ask("SaslHandshake", 1, mechanism="GSSAPI")
     assert answer == {"error_code": ErrorCode.UNSUPPORTED_SASL_MECHANISM, "mechanisms": ["PLAIN", "SCRAM-SHA-256"]}
-    assert time.monotonic() - began_s >= 0.1
+    assert time.monotonic() - began_s >= 0.098  # uvloop's timers count whole milliseconds, and can be early.
     assert client.is_closed
 
 

@@ -171,7 +171,7 @@ def test_requests_fail_on_demand(broker: Broker) -> None:
     broker.delay("ListGroups", 0.1)
     begun_s = time.monotonic()
     wire.ask(at, ListGroupsRequest(), 4, ListGroupsResponse)
-    assert time.monotonic() - begun_s >= 0.1
+    assert time.monotonic() - begun_s >= 0.098  # uvloop's timers count whole milliseconds, and can be early.
     broker.clear_faults()
     for api, error in (("Produse", "6"), ("Produce", "NO_SUCH_ERROR"), ("Produce", "6000")):
         with pytest.raises(BrokerError, match="there is no"):
