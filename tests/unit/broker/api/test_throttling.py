@@ -86,7 +86,7 @@ async def test_a_producer_with_acks_0_is_throttled_too(node: MiniNode, client: W
     client.send(produce_request({("t", 0): batch(bytes(130_000))}, acks=0), 9)
     begun_s = time.monotonic()
     await client.ask(software(), 3, ApiVersionsResponse)
-    assert time.monotonic() - begun_s >= 0.19
+    assert time.monotonic() - begun_s >= 0.2
 
 
 async def test_a_throttled_consumer_gets_no_records_and_later_the_same_ones(node: MiniNode, client: WireClient) -> None:
@@ -190,7 +190,7 @@ async def test_the_throttle_time_of_the_controller_is_passed_on(
     response = await client.ask(CreateTopicsRequest(), 7, CreateTopicsResponse)
     assert response.throttle_time_ms == 300
     await client.ask(software(), 3, ApiVersionsResponse)
-    assert time.monotonic() - begun_s >= 0.29
+    assert time.monotonic() - begun_s >= 0.298  # uvloop's timers count whole milliseconds, and can be early.
 
 
 async def test_a_client_that_disconnects_while_throttled_leaves_no_state(node: MiniNode) -> None:
