@@ -14,8 +14,9 @@ from typing import Final, NamedTuple
 
 from client.client import Client
 from client.errors import ClientError
-from client.offsets import EARLIEST, LATEST, Offsets, offsets_at, offsets_since, within_log
+from client.offsets import Offsets, offsets_at, offsets_since, within_log
 from common.quantities import LONG_MAX, parse_duration, parse_timestamp
+from protocol.constants import EARLIEST, LATEST
 from protocol.ids import TopicPartition
 
 CANNOT_TRIM_COMPACTED = (

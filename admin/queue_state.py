@@ -19,7 +19,8 @@ from admin.diagnosis.node_pages import NodePages
 from client.client import Client
 from client.groups import Group
 from client.lag import PartitionLag, describe_full_lag
-from client.offsets import EARLIEST, leaders, offsets_at, offsets_since
+from client.offsets import leaders, offsets_at, offsets_since
+from protocol.constants import EARLIEST
 from protocol.ids import TopicPartition
 
 JOBS_PER_STATE: Final = 15

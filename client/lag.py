@@ -8,8 +8,9 @@ from typing import NamedTuple
 from client.any_group import positions_of
 from client.client import Client
 from client.groups import SHARE, Group, Member, Position
-from client.offsets import EARLIEST, LATEST, leaders, list_offsets
+from client.offsets import leaders, list_offsets
 from client.partial_reader import PartialReader
+from protocol.constants import EARLIEST, LATEST
 from protocol.ids import TopicPartition
 
 

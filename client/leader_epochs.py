@@ -12,10 +12,10 @@ from collections.abc import Collection
 from client.client import Client
 from client.errors import RefusedError, UnsupportedApiError
 from client.offsets import CLIENT, UNKNOWN
+from protocol.constants import NO_EPOCH
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition, Uuid, by_topic
 from protocol.messages.offset_for_leader_epoch import OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse
-from protocol.records.fetched import NO_EPOCH
 
 
 class LeaderEpochs:

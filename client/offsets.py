@@ -7,16 +7,12 @@ from typing import Final, NamedTuple, TypeAlias
 
 from client.client import Client
 from client.errors import ClientError, check
+from protocol.constants import EARLIEST, EARLIEST_LOCAL, LATEST, LATEST_TIERED, MAX_TIMESTAMP
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition, by_topic
 from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 
-LATEST: Final = -1
-EARLIEST: Final = -2
-MAX_TIMESTAMP: Final = -3
-EARLIEST_LOCAL: Final = -4
-LATEST_TIERED: Final = -5
 _SINCE: Final = {MAX_TIMESTAMP: 7, EARLIEST_LOCAL: 8, LATEST_TIERED: 9}
 """The first ListOffsets version that supports each special timestamp."""
 CLIENT: Final = -1
@@ -26,7 +22,6 @@ ANY_REPLICA: Final = -2
 
 With this id, a follower also answers ListOffsets, and reports its log end offset.
 """
-READ_COMMITTED: Final = 1
 UNKNOWN: Final = -1
 
 Offsets: TypeAlias = dict[TopicPartition, int]

@@ -14,8 +14,9 @@ from typing import NamedTuple, Self
 
 from client.client import Client
 from client.errors import ClientError, UnreachableError, check
-from client.offsets import EARLIEST, LATEST, offsets_at
+from client.offsets import offsets_at
 from client.reader import FetchConfig, Reader
+from protocol.constants import EARLIEST, LATEST
 from protocol.errors import DecodeError, ErrorCode
 from protocol.ids import TopicPartition
 from protocol.records.batch import RecordBatch

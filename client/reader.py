@@ -22,11 +22,12 @@ from client.connection import Connection, InFlightRequest
 from client.errors import RefusedError, UnreachableError, UnsupportedApiError, with_remedy
 from client.leader_epochs import LeaderEpochs
 from client.offsets import UNKNOWN, offsets_from
+from protocol.constants import NO_EPOCH
 from protocol.errors import DecodeError, ErrorCode
 from protocol.ids import TopicPartition
 from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
-from protocol.records.fetched import NO_EPOCH, Fetched, next_position
+from protocol.records.fetched import Fetched, next_position
 from protocol.schema import UnsupportedVersionError
 
 NAMES_TOPICS: Final = 12

@@ -23,7 +23,7 @@ from typing import Final
 
 from broker.metadata.bootstrap import BOOTSTRAP_CHECKPOINT, default_bootstrap, read_bootstrap
 from broker.metadata.delta import MetadataDelta
-from broker.metadata.image import MetadataImage, MetadataProvenance, ResourceType
+from broker.metadata.image import ConfigResourceType, MetadataImage, MetadataProvenance
 from broker.metadata.image_records import image_records
 from broker.metadata.raft_log import DIRECTORY_NAME, KafkaMetadataLog, MetadataLogConfig
 from broker.metadata.registrations import UNASSIGNED_DIRECTORY
@@ -364,10 +364,14 @@ class _Planner:
         restored = []
         tiered = self._tiered_topics()
         if self._may_have_lost_settings():
-            delta.replay(ConfigRecord(resource_type=ResourceType.BROKER, resource_name="", name=_PAUSED, value="true"))
+            delta.replay(
+                ConfigRecord(resource_type=ConfigResourceType.BROKER, resource_name="", name=_PAUSED, value="true")
+            )
         for topic in sorted(tiered & topics.keys()):
             # A log that has lost this setting would give up its remote part.
-            delta.replay(ConfigRecord(resource_type=ResourceType.TOPIC, resource_name=topic, name=ENABLE, value="true"))
+            delta.replay(
+                ConfigRecord(resource_type=ConfigResourceType.TOPIC, resource_name=topic, name=ENABLE, value="true")
+            )
         for path, report in self._reports.items():
             for name, log in sorted(report.logs.items()):
                 topic_id = topics.get(name.topic, log.topic_id)
@@ -380,7 +384,7 @@ class _Planner:
                     for key, value in _SETTINGS.get(name.topic, _TIERED if name.topic in tiered else _KEEP_ALL).items():
                         delta.replay(
                             ConfigRecord(
-                                resource_type=ResourceType.TOPIC, resource_name=name.topic, name=key, value=value
+                                resource_type=ConfigResourceType.TOPIC, resource_name=name.topic, name=key, value=value
                             )
                         )
                 delta.replay(self._partition(topic_id, name, path))

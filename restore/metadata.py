@@ -19,19 +19,20 @@ from broker.metadata.image import (
     CLUSTER_DEFAULT,
     ClusterImage,
     ConfigResource,
+    ConfigResourceType,
     ConfigsImage,
     MetadataImage,
     MetadataProvenance,
     ProducerIdsImage,
-    ResourceType,
     TopicImage,
     TopicsImage,
 )
-from broker.metadata.partitions import NO_LEADER, PartitionRegistration
+from broker.metadata.partitions import PartitionRegistration
 from broker.metadata.registrations import MIGRATING_DIRECTORY, UNASSIGNED_DIRECTORY, BrokerRegistration
 from client.name_matching import UnknownNameError, match_names
 from config.durability_keys import MIN_REPLICAS
 from config.restore_keys import GENERATION, READ_ONLY, RESTORE_EPOCH, TAKE_OVER
+from protocol.constants import NO_LEADER
 from protocol.features import supported_features
 from protocol.ids import Uuid, derived_id
 from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
@@ -108,7 +109,7 @@ def _with_schemas_topics(image: MetadataImage, plan: RestorePlan) -> MetadataIma
     for name in sorted(plan.highest_schema_ids.keys() - topics.keys()):
         partition = PartitionRegistration(replicas=(-1, -2, -3), directories=(), isr=(), leader=NO_LEADER)
         topics[name] = TopicImage(name, derived_id("topic", plan.generation, name), {0: partition})
-        configs[ConfigResource(ResourceType.TOPIC, name)] = {"cleanup.policy": "compact"}
+        configs[ConfigResource(ConfigResourceType.TOPIC, name)] = {"cleanup.policy": "compact"}
     return replace(image, topics=TopicsImage(topics), configs=ConfigsImage(configs))
 
 
@@ -187,13 +188,13 @@ def _configs(image: MetadataImage, plan: RestorePlan, topics: Collection[str]) -
     broker_names = {"", *map(str, plan.brokers)}
     resources: dict[ConfigResource, Mapping[str, str]] = {}
     for resource, values in image.configs.resources.items():
-        if resource.type == ResourceType.BROKER and resource.name not in broker_names:
+        if resource.type == ConfigResourceType.BROKER and resource.name not in broker_names:
             continue
-        if resource.type == ResourceType.TOPIC and resource.name not in topics:
+        if resource.type == ConfigResourceType.TOPIC and resource.name not in topics:
             continue
         resources[resource] = {name: value for name, value in values.items() if name not in dropped}
     if plan.mode is Mode.READ_ONLY:
-        for resource in (ConfigResource(ResourceType.TOPIC, name) for name in topics if not is_internal(name)):
+        for resource in (ConfigResource(ConfigResourceType.TOPIC, name) for name in topics if not is_internal(name)):
             resources[resource] = _without_retention(resources.get(resource, {}))
     added = {
         Mode.REPLACE: {GENERATION: plan.generation},

@@ -40,6 +40,7 @@ from contextlib import suppress
 from types import MappingProxyType
 from typing import Final
 
+from protocol.constants import NO_EPOCH
 from protocol.errors import ApiError, DecodeError, StorageError
 from protocol.extensions.files import LEFTOVER_PREFIX
 from protocol.ids import METADATA_TOPIC_NAME, TopicPartition, Uuid
@@ -79,7 +80,7 @@ from storage.log import Deletion, Log
 from storage.log_config import LogConfig
 from storage.log_folders import describe_foreign, has_log_files, remove_log_folder, return_foreign_files
 from storage.log_setup import topic_id_path
-from storage.manifest import NO_EPOCH, read_manifest, write_manifest
+from storage.manifest import read_manifest, write_manifest
 from storage.open_segments import OpenSegments
 from storage.readable_log import floor_of
 from storage.rewrite import choose_check_budget

@@ -12,6 +12,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import NamedTuple, TypeVar
 
+from protocol.constants import NO_EPOCH
 from protocol.errors import ApiError, StorageError
 from protocol.ids import TopicPartition, Uuid
 from storage import checkpoints
@@ -24,7 +25,7 @@ from storage.log import Log, remove_files
 from storage.log_config import LogConfig
 from storage.log_folders import describe_foreign, foreign_names, remove_log_folder
 from storage.log_setup import ensure_topic_id, topic_id_path
-from storage.manifest import NO_EPOCH, LogManifest, write_manifest
+from storage.manifest import LogManifest, write_manifest
 from storage.open_segments import OpenSegments
 from storage.rewrite import AFTER_FAILED_SYNC
 from storage.segment import LOG

@@ -21,6 +21,7 @@ from typing import Final
 
 import msgspec
 
+from protocol.constants import NO_EPOCH
 from protocol.extensions.files import SEGMENT_MANIFEST
 from protocol.ids import TopicPartition, Uuid
 from protocol.records.crc import crc32c
@@ -32,7 +33,6 @@ from storage.segment import DELETED, LOG, REPLACED, SWAP, file_name
 
 logger = logging.getLogger(__name__)
 
-NO_EPOCH: Final = -1
 _CRC_BYTES: Final = 4
 
 

@@ -17,10 +17,10 @@ from collections.abc import Sequence
 from struct import Struct
 from typing import Final
 
+from protocol.records.record import NO_TIMESTAMP
 from storage.offset_index import CorruptIndexError
 
 ENTRY_BYTES: Final = 12
-NO_TIMESTAMP: Final = -1
 
 # Where the halves of a 64-bit number lie in memory. Whole arrays are converted at once, because a rolled segment may
 # have 100,000 entries.

@@ -27,12 +27,13 @@ from client.any_group import find_group
 from client.client import Client
 from client.errors import ClientError, RefusedError, UnreachableError
 from client.groups import SHARE
-from client.offsets import EARLIEST, LATEST, leaders, offsets_at, offsets_since
+from client.offsets import leaders, offsets_at, offsets_since
 from client.producer import NewRecord, Producer
 from client.range_reader import RangeReader
 from client.reader import FetchConfig
 from client.topics import NewTopic, create_replicated_topic
 from config.dead_letters import HEADER_PREFIX, TOPIC_NAME, VALUE_MISSING
+from protocol.constants import EARLIEST, LATEST
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition, uuid_to_string
 from protocol.internal_topics import REPLAYS_TOPIC

@@ -61,13 +61,14 @@ from client.cluster import describe_brokers, describe_quorum, observers_of
 from client.configs import BROKER, DEFAULT, TOPIC, Resource, describe_configs
 from client.errors import ClientError, RefusedError, UnreachableError, UnsupportedApiError, check
 from client.groups import SHARE
-from client.offsets import MAX_TIMESTAMP, offsets_from
+from client.offsets import offsets_from
 from client.partial_reader import PartialReader
 from client.settings import Settings
 from client.tiered_storage import tiered_partitions_of
 from client.topics import describe_topics
 from config.durability_keys import ACCEPTED_TOPICS, MIN_REPLICAS
 from config.single_node import CLUSTER_ID_KEY
+from protocol.constants import MAX_TIMESTAMP
 from protocol.errors import ErrorCode
 from protocol.extensions.backup_status import SHARED_DISK_KEY
 from protocol.extensions.forecast_status import CertificateExpiry

@@ -23,7 +23,8 @@ from typing import Final, TypeAlias
 from admin.diagnosis.broker_clients import led_by_topic
 from admin.diagnosis.snapshot import Snapshot
 from client.client import Client
-from client.offsets import READ_COMMITTED, EndOffset, EndOffsets, end_offsets_from, find_blocked, find_unusable
+from client.offsets import EndOffset, EndOffsets, end_offsets_from, find_blocked, find_unusable
+from protocol.constants import READ_COMMITTED
 from protocol.ids import ZERO_UUID, TopicPartition, Uuid
 
 PARTITIONS_PER_REQUEST: Final = 1000

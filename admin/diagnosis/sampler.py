@@ -18,10 +18,11 @@ from admin.diagnosis.snapshot import Snapshot
 from client.client import Client
 from client.errors import ClientError, UnsupportedApiError, check
 from client.groups import DEAD, EMPTY, SHARE
-from client.offsets import LATEST, offsets_from
+from client.offsets import offsets_from
 from client.partial_reader import BROKER_TIMEOUT_S
 from client.share_groups import offsets_request, positions_in
 from client.subscriptions import Subscriptions, ask_subscriptions
+from protocol.constants import LATEST
 from protocol.ids import TopicPartition
 from protocol.messages.describe_share_group_offsets import DescribeShareGroupOffsetsResponse
 from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse

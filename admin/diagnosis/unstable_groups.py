@@ -19,9 +19,10 @@ from client.any_group import find_of_type
 from client.client import Client
 from client.errors import ClientError, check
 from client.groups import NOT_READY, SHARE, STREAMS
-from client.offsets import EARLIEST, LATEST, offsets_from
+from client.offsets import offsets_from
 from client.range_reader import RangePart, RangeReader
 from client.reader import FetchConfig
+from protocol.constants import EARLIEST, LATEST
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
 from protocol.ids import TopicPartition
 from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse

@@ -13,7 +13,7 @@ from typing import Any, Final
 from barnabas.testing.messages import ConfigureGroup, CreateTopic, Leaders, Produce, Read, Record
 from barnabas.testing.timeouts import scale_timeout
 from broker.environment.environment import Environment
-from broker.metadata.image import ResourceType
+from broker.metadata.image import ConfigResourceType
 from broker.network.peer import Peer, PeerSettings
 from broker.node.node import Node
 from client.reader import waiting_text
@@ -177,7 +177,7 @@ class InternalRequests:
         """Sets a group's configuration. Raises ApiError if that fails."""
         request = IncrementalAlterConfigsRequest
         configs = [request.AlterableConfig(name=key, value=value) for key, value in requested.settings.items()]
-        resource = request.AlterConfigsResource(ResourceType.GROUP, requested.group, configs)
+        resource = request.AlterConfigsResource(ConfigResourceType.GROUP, requested.group, configs)
         [result] = (await self._ask(request(resources=[resource]))).responses
         if result.error_code:
             raise ApiError(ErrorCode(result.error_code), result.error_message)

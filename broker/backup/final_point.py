@@ -37,10 +37,10 @@ from broker.backup.uploader import Uploader
 from broker.backup.writer import PointWriter
 from broker.environment.time_slicing import compute_in_slices, in_slices
 from broker.metadata.image import MetadataImage
+from protocol.constants import NO_EPOCH
 from storage.backup.points import PartitionBackup, PartitionKey
 from storage.remote.errors import DamagedCopyError, StoreAccessError, StoreError
 
-NO_LEADER_EPOCH: Final = -1
 RETRY_S: Final = 0.1
 REPAIRS_MAX: Final = 2
 """The maximum number of times that a stopping broker repairs the backup and checks it again.
@@ -171,5 +171,5 @@ def _snapshots(
             final[key] = LogSnapshot.of(replica, registration.leader_epoch, log.log_end_offset)
         elif node_id in registration.replicas and log.high_watermark > end_offset:
             # No leader has this epoch, so the next one compares the backup with its log.
-            others[key] = LogSnapshot.of(replica, NO_LEADER_EPOCH, log.high_watermark)
+            others[key] = LogSnapshot.of(replica, NO_EPOCH, log.high_watermark)
     return final, others

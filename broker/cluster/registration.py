@@ -33,6 +33,7 @@ from broker.metadata.image import MetadataImage
 from broker.metadata.publishers import LoaderManifest
 from broker.metadata.registrations import BrokerRegistration, Endpoint
 from common.peer_errors import LOG_AFTER_S, PeerErrorLog
+from protocol.constants import NO_EPOCH
 from protocol.errors import ApiError, ErrorCode
 from protocol.extensions.full_directories import set_full_directories
 from protocol.extensions.log_recovery import IntactLogs, LogReports
@@ -47,7 +48,6 @@ from raft.events import ReplacedNodeError
 
 logger = logging.getLogger(__name__)
 
-NO_EPOCH = -1
 # The heartbeat interval during a controlled shutdown, while leaderships are moving.
 SHUTDOWN_POLL_S = 0.05
 # The longest pause between two attempts of a controller to register.

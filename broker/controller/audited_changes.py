@@ -17,7 +17,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from broker.metadata.config_keys import shown_value
-from broker.metadata.image import ResourceType as ConfigType
+from broker.metadata.image import ConfigResourceType
 from broker.security.audit import Change, change, join_numbers, log_changes
 from broker.security.origin import Origin
 from protocol import apis
@@ -27,10 +27,10 @@ from protocol.ids import uuid_to_string
 from protocol.schema import Message
 
 _CONFIG_TYPES: Final = {
-    ConfigType.TOPIC: "topic",
-    ConfigType.BROKER: "broker",
-    ConfigType.GROUP: "group",
-    ConfigType.CLIENT_METRICS: "client_metrics",
+    ConfigResourceType.TOPIC: "topic",
+    ConfigResourceType.BROKER: "broker",
+    ConfigResourceType.GROUP: "group",
+    ConfigResourceType.CLIENT_METRICS: "client_metrics",
 }
 _CONFIG_OPERATIONS: Final = ("set", "unset", "append", "subtract")
 _UNCLEAN: Final = 1
@@ -79,7 +79,10 @@ def _created_topics(request: Any, response: Any) -> Iterator[Change]:
         yield change(
             "create-topic",
             *([("requested_replication_factor", topic.replication_factor)] if is_raised else []),
-            *((f"set:{each.name}", shown_value(ConfigType.TOPIC, each.name, each.value)) for each in topic.configs),
+            *(
+                (f"set:{each.name}", shown_value(ConfigResourceType.TOPIC, each.name, each.value))
+                for each in topic.configs
+            ),
             topic=result.name,
             topic_id=uuid_to_string(result.topic_id),
             partitions=partitions,

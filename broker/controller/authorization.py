@@ -14,8 +14,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 from msgspec.structs import replace
 
 from broker.controller.configs import ConfigOperation
-from broker.metadata.image import ConfigResource, MetadataImage
-from broker.metadata.image import ResourceType as ConfigType
+from broker.metadata.image import ConfigResource, ConfigResourceType, MetadataImage
 from broker.security.authorizer import Authorizer
 from broker.security.origin import Origin
 from broker.security.required_acls import REFUSALS, owner_of_config
@@ -164,7 +163,7 @@ def _alter_configs(
     refused: dict[tuple[int, str], ApiError] = {}
     for change in request.resources:
         key = change.resource_type, change.resource_name
-        if counts[key] > 1 or change.resource_type not in ConfigType.ALL:
+        if counts[key] > 1 or change.resource_type not in ConfigResourceType.ALL:
             continue
         if refusal := _refuse_config_change(change, requester, image):
             refused[key] = refusal
@@ -202,9 +201,9 @@ def _find_new_dead_letter_topics(change: ConfigChange, image: MetadataImage) -> 
 
     The caller authorizes access to that topic. An unchanged topic is skipped, because tools resend unchanged settings.
     """
-    if change.resource_type != ConfigType.GROUP:
+    if change.resource_type != ConfigResourceType.GROUP:
         return
-    stored = image.configs.of(ConfigResource(ConfigType.GROUP, change.resource_name)).get(TOPIC_NAME)
+    stored = image.configs.of(ConfigResource(ConfigResourceType.GROUP, change.resource_name)).get(TOPIC_NAME)
     for entry in change.configs:
         is_deleted = getattr(entry, "config_operation", None) == ConfigOperation.DELETE
         if entry.name != TOPIC_NAME or is_deleted or entry.value == stored:

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from broker.controller.view import EffectiveConfig
-from broker.metadata.image import ConfigResource, ResourceType
+from broker.metadata.image import ConfigResource, ConfigResourceType
 from config.broker_changes import DYNAMIC_ONLY_BROKER_KEYS, check_key
 from config.client_metrics import IntervalError, check_client_metrics
 from config.definition import ConfigError, ConfigKey, Type, UnknownKeyError, format_value
@@ -24,9 +24,9 @@ EFFECTIVE_CONFIGS_MAX = 100
 """The maximum number of cached effective topic configurations. Many topics share their settings, so few are needed."""
 
 _KEYS: dict[int, dict[str, ConfigKey]] = {
-    ResourceType.TOPIC: TOPIC_KEYS,
-    ResourceType.BROKER: {**BROKER_KEYS, **DYNAMIC_ONLY_BROKER_KEYS},
-    ResourceType.GROUP: GROUP_KEYS,
+    ConfigResourceType.TOPIC: TOPIC_KEYS,
+    ConfigResourceType.BROKER: {**BROKER_KEYS, **DYNAMIC_ONLY_BROKER_KEYS},
+    ConfigResourceType.GROUP: GROUP_KEYS,
 }
 
 _BROKER_KEYS_OF_TOPICS = {MIN_REPLICAS, *(each.name for synonyms in TOPIC_SYNONYMS.values() for each in synonyms)}
@@ -63,9 +63,9 @@ class NodeConfigRules:
         Another release may have left unknown keys on a topic or group. Validation skips these keys. Otherwise every
         later change to the settings of that topic or group would be rejected. Counterpart: KafkaConfigSchema.
         """
-        if resource_type == ResourceType.BROKER:
+        if resource_type == ConfigResourceType.BROKER:
             return True
-        if resource_type == ResourceType.CLIENT_METRICS:
+        if resource_type == ConfigResourceType.CLIENT_METRICS:
             return key in CLIENT_METRICS_KEYS
         return key in _KEYS.get(resource_type, {})
 
@@ -75,7 +75,7 @@ class NodeConfigRules:
         result is always False for client metrics configs and group configs.
         """
         found = _KEYS.get(resource_type, {}).get(key)
-        return found is not None and found.type is Type.LIST and resource_type != ResourceType.GROUP
+        return found is not None and found.type is Type.LIST and resource_type != ConfigResourceType.GROUP
 
     @staticmethod
     def default_value(resource_type: int, key: str) -> str | None:
@@ -93,7 +93,7 @@ class NodeConfigRules:
         list comes from a broker's file, that broker computes the edited list and forwards the request as a SET
         (`broker/api/handlers/incremental_alter_configs.py`).
         """
-        if resource.type == ResourceType.TOPIC:
+        if resource.type == ConfigResourceType.TOPIC:
             return self.topic_value(key, {}, broker, cluster)
         static = self._layers.static
         own_file = static.original if resource.name in ("", str(static.node_id)) else {}
@@ -168,17 +168,17 @@ def _validate(
     layers: ConfigLayers, resource: ConfigResource, config: Mapping[str, str], old_config: Mapping[str, str]
 ) -> None:
     match resource.type:
-        case ResourceType.TOPIC:
+        case ConfigResourceType.TOPIC:
             layers.check_topic(config, old_config)
-        case ResourceType.BROKER:
+        case ConfigResourceType.BROKER:
             if resource.name and not resource.name.isdecimal():
                 raise ApiError(ErrorCode.INVALID_REQUEST, f"'{resource.name}' is not a node id.")
             _check_broker(config, old_config, is_cluster_default=not resource.name)
-        case ResourceType.GROUP:
+        case ConfigResourceType.GROUP:
             if not resource.name:
                 raise ApiError(ErrorCode.INVALID_REQUEST, "The group has no name.")
             layers.check_group(config)
-        case ResourceType.CLIENT_METRICS:
+        case ConfigResourceType.CLIENT_METRICS:
             _check_client_metrics(resource.name, config)
         case _:
             raise ApiError(ErrorCode.INVALID_REQUEST, f"Configuration of resource type {resource.type} is unknown.")

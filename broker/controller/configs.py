@@ -24,7 +24,7 @@ from broker.controller.view import (
     check_record_count,
 )
 from broker.metadata.dynamic_config import MIN_INSYNC_REPLICAS
-from broker.metadata.image import ConfigResource, ResourceType
+from broker.metadata.image import ConfigResource, ConfigResourceType
 from broker.metadata.image_records import VersionedRecord
 from config.apply_messages import HISTORY_KEY
 from config.restore_keys import RESTORE_KEYS
@@ -168,17 +168,17 @@ def check_values(names_without_value: Sequence[str]) -> None:
 
 
 def _check_resource(resource: ConfigResource, count: int) -> None:
-    if resource.type not in ResourceType.ALL:
+    if resource.type not in ConfigResourceType.ALL:
         raise ApiError(ErrorCode.UNSUPPORTED_VERSION, f"The resource type {resource.type} is unknown.")
     if count > 1:
         raise ApiError(ErrorCode.INVALID_REQUEST, "The request names this resource more than once.")
-    if resource.type == ResourceType.TOPIC:
+    if resource.type == ConfigResourceType.TOPIC:
         if not resource.name:
             raise ApiError(ErrorCode.INVALID_REQUEST, "A default configuration for all topics cannot be set.")
         problem = topic_name_problem(resource.name)
         if problem is not None:
             raise ApiError(ErrorCode.INVALID_TOPIC_EXCEPTION, problem)
-    if resource.type == ResourceType.BROKER_LOGGER:
+    if resource.type == ConfigResourceType.BROKER_LOGGER:
         raise ApiError(ErrorCode.INVALID_REQUEST, "Log levels must be set on the broker itself.")
 
 
@@ -211,7 +211,7 @@ def _change_records(
     return [
         (ConfigRecord(resource_type=resource.type, resource_name=resource.name, name=key, value=value), 0)
         for key, value in new_values.items()
-        if resource.type == ResourceType.BROKER or value != current.get(key)
+        if resource.type == ConfigResourceType.BROKER or value != current.get(key)
     ]
 
 
@@ -225,7 +225,7 @@ def _validate(
     try:
         view.rules.validate(resource, config, current, configs.of_broker(view.settings.node_id), configs.of_cluster())
     except ApiError as error:
-        if resource.type == ResourceType.BROKER and error.code == ErrorCode.INVALID_CONFIG:
+        if resource.type == ConfigResourceType.BROKER and error.code == ErrorCode.INVALID_CONFIG:
             # Kafka's brokers answer this for keys of their own, and clients rely on it (KAFKA-13609).
             raise ApiError(ErrorCode.INVALID_REQUEST, error.message) from None
         raise
@@ -235,7 +235,7 @@ def _check_value(view: ControllerView, resource: ConfigResource, key: str, value
     features = view.image.features
     if value is not None and len(value) > MAX_VALUE_LENGTH:
         raise ApiError(ErrorCode.INVALID_CONFIG, f"The value of {key} is longer than {MAX_VALUE_LENGTH} characters.")
-    if resource.type != ResourceType.BROKER:
+    if resource.type != ConfigResourceType.BROKER:
         return
     if key in RESTORE_KEYS and value != view.image.configs.of(resource).get(key):
         raise ApiError(ErrorCode.INVALID_CONFIG, f"{key} cannot be changed: only `barnabas restore` sets it.")
@@ -250,10 +250,10 @@ def _check_value(view: ControllerView, resource: ConfigResource, key: str, value
 
 
 def _check_exists(view: ControllerView, resource: ConfigResource) -> None:
-    if resource.type == ResourceType.TOPIC:
+    if resource.type == ConfigResourceType.TOPIC:
         if resource.name not in view.image.topics.by_name:
             raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"There is no topic '{resource.name}'.")
-    elif resource.type == ResourceType.BROKER and resource.name:
+    elif resource.type == ConfigResourceType.BROKER and resource.name:
         cluster = view.image.cluster
         node_id = int(resource.name)
         if (

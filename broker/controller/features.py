@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 from broker.controller.view import ControllerResult, ControllerView
 from broker.metadata.dynamic_config import MIN_INSYNC_REPLICAS
-from broker.metadata.image import CLUSTER_DEFAULT, ResourceType
+from broker.metadata.image import CLUSTER_DEFAULT, ConfigResourceType
 from broker.metadata.image_records import VersionedRecord
 from config.zookeeper import COMPATIBLE_RELEASE
 from protocol.errors import ApiError, ErrorCode
@@ -184,7 +184,7 @@ def _elr_safety_records(view: ControllerView) -> list[VersionedRecord]:
             )
         )
     for resource, config in configs.resources.items():
-        if resource.type == ResourceType.BROKER and resource.name and MIN_INSYNC_REPLICAS in config:
+        if resource.type == ConfigResourceType.BROKER and resource.name and MIN_INSYNC_REPLICAS in config:
             record = ConfigRecord(
                 resource_type=resource.type, resource_name=resource.name, name=MIN_INSYNC_REPLICAS, value=None
             )

@@ -27,8 +27,9 @@ from broker.controller.partition_change import ElectionType, PartitionChange
 from broker.controller.view import NO_ERROR, ControllerResult, ControllerView, ResultError
 from broker.metadata.image import MetadataImage, TopicImage
 from broker.metadata.image_records import VersionedRecord
-from broker.metadata.partitions import NO_LEADER, PartitionRegistration, without
+from broker.metadata.partitions import PartitionRegistration, without
 from broker.metadata.registrations import LOST_DIRECTORY
+from protocol.constants import NO_LEADER
 from protocol.errors import ApiError, ErrorCode
 from protocol.extensions.log_recovery import LogReports
 from protocol.extensions.node_health import Impairment

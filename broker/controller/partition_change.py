@@ -39,7 +39,6 @@ from broker.controller.view import ControllerView
 from broker.metadata.image import TopicImage
 from broker.metadata.image_records import VersionedRecord
 from broker.metadata.partitions import (
-    NO_LEADER,
     NO_LEADER_CHANGE,
     NO_RECOVERY_STATE_CHANGE,
     RECOVERED,
@@ -47,6 +46,7 @@ from broker.metadata.partitions import (
     PartitionRegistration,
     without,
 )
+from protocol.constants import NO_LEADER
 from protocol.errors import ApiError, ErrorCode
 from protocol.extensions.log_recovery import UNKNOWN, Candidate, LogReport, Loss, PendingElection
 from protocol.extensions.tags import Tag, encode_tag

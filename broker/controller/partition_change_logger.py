@@ -16,7 +16,8 @@ from broker.controller.candidates import candidate_ids
 from broker.controller.event_queue import Steps
 from broker.metadata.image import MetadataImage
 from broker.metadata.image_records import VersionedRecord
-from broker.metadata.partitions import NO_LEADER, NO_LEADER_CHANGE, RECOVERING, PartitionRegistration, without
+from broker.metadata.partitions import NO_LEADER_CHANGE, RECOVERING, PartitionRegistration, without
+from protocol.constants import NO_LEADER
 from protocol.messages.alter_partition import AlterPartitionRequest
 from protocol.messages.alter_partition_reassignments import AlterPartitionReassignmentsRequest
 from protocol.messages.assign_replicas_to_dirs import AssignReplicasToDirsRequest

@@ -19,7 +19,7 @@ from broker.controller.event_queue import Steps
 from broker.controller.partition_change import ElectionType, PartitionChange, Reassignment, ReassignmentRevert
 from broker.controller.topics import check_manual_replicas
 from broker.controller.view import ControllerResult, ControllerView, ResultError, check_record_count
-from broker.metadata.image import MetadataImage, ResourceType, TopicImage
+from broker.metadata.image import ConfigResourceType, MetadataImage, TopicImage
 from broker.metadata.image_records import VersionedRecord
 from broker.metadata.partitions import PartitionRegistration, without
 from protocol.errors import ApiError, ErrorCode
@@ -178,12 +178,12 @@ def ended_throttles(
     if not brokers and not ended:
         return []
     for resource, settings in after.configs.resources.items():
-        if resource.type == ResourceType.TOPIC and resource.name not in ended:
+        if resource.type == ConfigResourceType.TOPIC and resource.name not in ended:
             others = ThrottledReplicas.of(settings)
             brokers -= others.brokers if others.is_marked else set()
-    changes = [(ResourceType.TOPIC, name, key) for name in ended for key in REPLICAS]
+    changes = [(ConfigResourceType.TOPIC, name, key) for name in ended for key in REPLICAS]
     changes += [
-        (ResourceType.BROKER, str(broker), key)
+        (ConfigResourceType.BROKER, str(broker), key)
         for broker in sorted(brokers)
         for key in RATES
         if key in after.configs.of_broker(broker)

@@ -31,7 +31,7 @@ from broker.controller.view import (
     check_record_count,
 )
 from broker.environment.environment import Random
-from broker.metadata.image import ConfigResource, ResourceType, TopicImage
+from broker.metadata.image import ConfigResource, ConfigResourceType, TopicImage
 from broker.metadata.image_records import VersionedRecord
 from broker.metadata.partitions import PartitionRegistration
 from broker.security.quotas.client_quotas import NO_CHARGE, Charge
@@ -194,7 +194,7 @@ def _creation_config(view: ControllerView, topic: CreateTopicsRequest.CreatableT
         raise ApiError(ErrorCode.INVALID_CONFIG, f"These keys have no value: {', '.join(without_value)}.")
     if not topic.configs:
         return []
-    resource = ConfigResource(ResourceType.TOPIC, topic.name)
+    resource = ConfigResource(ConfigResourceType.TOPIC, topic.name)
     operations = {config.name: (ConfigOperation.SET, config.value) for config in topic.configs}
     return set_records(view, resource, operations)
 

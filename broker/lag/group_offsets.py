@@ -15,7 +15,7 @@ from broker.coordinator.groups.classic.members import subscribed_topics
 from broker.coordinator.groups.offsets import is_valid_for
 from broker.coordinator.share_state.values import SharePartitionKey
 from broker.lag.backlog import GroupPolicy
-from broker.metadata.image import ConfigResource, MetadataImage, ResourceType
+from broker.metadata.image import ConfigResource, ConfigResourceType, MetadataImage
 from config.definition import as_int
 from protocol.errors import DecodeError
 from protocol.extensions.group_backlog import LIMIT_KEY
@@ -178,7 +178,7 @@ async def read_queue(
 
 
 def read_policy(group_id: str, is_queue: bool, image: MetadataImage, layers: ConfigLayers) -> GroupPolicy:
-    overrides = image.configs.of(ConfigResource(ResourceType.GROUP, group_id))
+    overrides = image.configs.of(ConfigResource(ConfigResourceType.GROUP, group_id))
 
     def read(key: str) -> int:
         return as_int(layers.group_value(key, overrides))

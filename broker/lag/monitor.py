@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from msgspec.structs import replace
 
-from broker.coordinator.groups.end_offsets import EARLIEST, EndOffsets
+from broker.coordinator.groups.end_offsets import EndOffsets
 from broker.environment.time_slicing import TimeSlicer, in_slices, portions
 from broker.lag.group_offsets import (
     NO_COMMIT,
@@ -36,6 +36,7 @@ from broker.lag.retention import RetentionUsage
 from broker.lag.sampled_group import SampledGroup
 from broker.lag.watched_groups import WatchedGroupStore
 from protocol.acls import ResourceType
+from protocol.constants import EARLIEST
 from protocol.extensions.group_backlog import Backlog, BacklogKind, WatchedGroup, WatchedShards
 from protocol.extensions.group_lag import Age, GroupLag, Progress, TimeLag
 from protocol.extensions.refusals import RefusalKey, RefusalKind

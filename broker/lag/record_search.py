@@ -10,10 +10,11 @@ from typing import Any, Final
 from broker.environment.deferred import Deferred
 from broker.metadata.image import MetadataImage
 from broker.network.broker_links import BrokerConnections
-from broker.replication.leader.fetch_reader import READ_COMMITTED, FetchParams
+from broker.replication.leader.fetch_reader import FetchParams
 from broker.replication.leader.fetch_sessions import FetchContext
 from broker.replication.leader.session_state import FetchPartition
 from broker.replication.replica_manager import READ_THREADS, ReplicaManager
+from protocol.constants import READ_COMMITTED
 from protocol.errors import ApiError, DecodeError, ErrorCode, StorageError
 from protocol.extensions.scrub_status import DEBUGGING_REPLICA_ID
 from protocol.ids import TopicPartition, Uuid

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from broker.metadata.image import ResourceType
+from broker.metadata.image import ConfigResourceType
 from config.broker_changes import find_broker_key
 from config.definition import ConfigKey
 from config.keys import CLIENT_METRICS_KEYS, GROUP_KEYS, TOPIC_KEYS
@@ -25,12 +25,12 @@ def shown_value(resource_type: int, name: str, value: str | None) -> str:
 
 def _key_of(resource_type: int, name: str) -> ConfigKey | None:
     match resource_type:
-        case ResourceType.TOPIC:
+        case ConfigResourceType.TOPIC:
             return TOPIC_KEYS.get(name)
-        case ResourceType.GROUP:
+        case ConfigResourceType.GROUP:
             return GROUP_KEYS.get(name)
-        case ResourceType.BROKER:
+        case ConfigResourceType.BROKER:
             return find_broker_key(name)
-        case ResourceType.CLIENT_METRICS:
+        case ConfigResourceType.CLIENT_METRICS:
             return CLIENT_METRICS_KEYS.get(name)
     return None

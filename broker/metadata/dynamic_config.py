@@ -16,7 +16,7 @@ from typing import Final
 
 from broker.environment.safeguards import Safeguards
 from broker.metadata.delta import MetadataDelta
-from broker.metadata.image import CLUSTER_DEFAULT, ConfigResource, MetadataImage, ResourceType
+from broker.metadata.image import CLUSTER_DEFAULT, ConfigResource, ConfigResourceType, MetadataImage
 from broker.metadata.publishers import LoaderManifest
 from config.broker_changes import find_broker_key
 from config.dynamic import ConfigLayers
@@ -47,7 +47,7 @@ class DynamicConfig:
         The list is created here because, during startup, this class is the first that can activate a safeguard. It
         activates one when a dynamic setting is unusable.
         """
-        self._own = ConfigResource(ResourceType.BROKER, str(static.node_id))
+        self._own = ConfigResource(ConfigResourceType.BROKER, str(static.node_id))
         self._listeners: list[Listener] = []
         self._unknown: set[str] = set()
         self._unusable: dict[str, dict[str, str]] = {}
@@ -76,9 +76,9 @@ class DynamicConfig:
         if CLUSTER_DEFAULT in changed.changes or self._own in changed.changes:
             self.take(image)
         for resource in changed.changes:
-            if resource.type == ResourceType.GROUP:
+            if resource.type == ConfigResourceType.GROUP:
                 self._warn_of_bounds(resource.name, image.configs.of(resource))
-            elif resource.type == ResourceType.TOPIC:
+            elif resource.type == ConfigResourceType.TOPIC:
                 self._check_topic(resource.name, image.configs.of(resource))
 
     def take(self, image: MetadataImage) -> None:

@@ -24,11 +24,10 @@ from protocol.features import (
     MetadataVersion,
 )
 from protocol.ids import OffsetAndEpoch, Uuid
+from protocol.records.batch import NO_PRODUCER_ID
 
-NO_PRODUCER_ID = -1
 
-
-class ResourceType:
+class ConfigResourceType:
     """Kafka's ids for the kinds of resources that have a configuration."""
 
     TOPIC = 2
@@ -47,7 +46,7 @@ class ConfigResource(NamedTuple):
     name: str
 
 
-CLUSTER_DEFAULT = ConfigResource(ResourceType.BROKER, "")
+CLUSTER_DEFAULT = ConfigResource(ConfigResourceType.BROKER, "")
 
 
 class MetadataProvenance(msgspec.Struct, frozen=True):
@@ -160,10 +159,10 @@ class ConfigsImage(msgspec.Struct, frozen=True):
         return self.resources.get(resource, {})
 
     def of_topic(self, name: str) -> Mapping[str, str]:
-        return self.of(ConfigResource(ResourceType.TOPIC, name))
+        return self.of(ConfigResource(ConfigResourceType.TOPIC, name))
 
     def of_broker(self, broker_id: int) -> Mapping[str, str]:
-        return self.of(ConfigResource(ResourceType.BROKER, str(broker_id)))
+        return self.of(ConfigResource(ConfigResourceType.BROKER, str(broker_id)))
 
     def of_cluster(self) -> Mapping[str, str]:
         return self.of(CLUSTER_DEFAULT)

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from broker.metadata.image import NO_PRODUCER_ID, DelegationToken, MetadataImage
+from broker.metadata.image import DelegationToken, MetadataImage
 from protocol.extensions.tags import Tag, encode_tag
 from protocol.features import METADATA_VERSION
 from protocol.metadata.configs import ClientQuotaRecord, ConfigRecord, FeatureLevelRecord
@@ -20,6 +20,7 @@ from protocol.metadata.log import NoOpRecord
 from protocol.metadata.producer_ids import ProducerIdsRecord
 from protocol.metadata.security import AccessControlEntryRecord, DelegationTokenRecord, UserScramCredentialRecord
 from protocol.metadata.topics import TopicRecord
+from protocol.records.batch import NO_PRODUCER_ID
 from protocol.schema import Message
 
 VersionedRecord = tuple[Message, int]

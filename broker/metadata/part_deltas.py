@@ -10,10 +10,10 @@ from broker.metadata.image import (
     ClientQuotasImage,
     ClusterImage,
     ConfigResource,
+    ConfigResourceType,
     ConfigsImage,
     FeaturesImage,
     QuotaEntity,
-    ResourceType,
 )
 from broker.metadata.registrations import BrokerRegistration, ControllerRegistration
 from protocol.features import KRAFT_VERSION, METADATA_VERSION
@@ -127,7 +127,7 @@ class ConfigsDelta:
         self._resource(resource).put(name, value)
 
     def remove_topic(self, name: str) -> None:
-        resource = ConfigResource(ResourceType.TOPIC, name)
+        resource = ConfigResource(ConfigResourceType.TOPIC, name)
         if resource in self.changes or resource in self.image.resources:
             self._resource(resource).remove_all()
 

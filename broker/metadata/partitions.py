@@ -15,6 +15,7 @@ from typing import Final
 import msgspec
 
 from broker.metadata.registrations import MIGRATING_DIRECTORY
+from protocol.constants import NO_LEADER
 from protocol.extensions.log_recovery import Loss, PendingElection
 from protocol.extensions.tags import Tag, decode_tag, encode_tag
 from protocol.features import MetadataVersion
@@ -22,7 +23,6 @@ from protocol.ids import Uuid
 from protocol.metadata.topics import PartitionChangeRecord, PartitionRecord
 from protocol.schema import Message
 
-NO_LEADER: Final = -1
 NO_LEADER_CHANGE: Final = -2
 
 RECOVERED: Final = 0

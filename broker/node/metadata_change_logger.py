@@ -13,7 +13,7 @@ from typing import Final
 from broker.environment.logs import STATE_CHANGE_LOGGER
 from broker.metadata.config_keys import is_secret
 from broker.metadata.delta import MetadataDelta
-from broker.metadata.image import CLUSTER_DEFAULT, ConfigResource, ConfigsImage, MetadataImage, ResourceType
+from broker.metadata.image import CLUSTER_DEFAULT, ConfigResource, ConfigResourceType, ConfigsImage, MetadataImage
 from broker.metadata.part_deltas import ConfigsDelta
 from broker.metadata.publishers import LoaderManifest
 from broker.metadata.topics_delta import TopicsDelta
@@ -33,10 +33,10 @@ A larger number of changes is summarized in one line.
 VALUE_MAX: Final = 200
 
 _KINDS: Final = {
-    ResourceType.TOPIC: "topic",
-    ResourceType.BROKER: "broker",
-    ResourceType.GROUP: "group",
-    ResourceType.CLIENT_METRICS: "client metrics",
+    ConfigResourceType.TOPIC: "topic",
+    ConfigResourceType.BROKER: "broker",
+    ConfigResourceType.GROUP: "group",
+    ConfigResourceType.CLIENT_METRICS: "client metrics",
 }
 
 
@@ -98,7 +98,7 @@ def _log_ignored_settings(configs: ConfigsImage) -> None:
     """Warns about topic and group settings that are stored for compatibility with Apache Kafka, but have no effect."""
     holders: dict[str, list[str]] = {}
     for resource, config in configs.resources.items():
-        keys = {ResourceType.TOPIC: TOPIC_KEYS, ResourceType.GROUP: GROUP_KEYS}.get(resource.type, {})
+        keys = {ConfigResourceType.TOPIC: TOPIC_KEYS, ConfigResourceType.GROUP: GROUP_KEYS}.get(resource.type, {})
         for name, value in config.items():
             key = keys.get(name)
             if key is not None and key.effect is not Effect.EFFECT and is_off_default(key, value):
@@ -113,7 +113,7 @@ def _log_config_changes(delta: ConfigsDelta, image: MetadataImage) -> None:
     for resource, changed in delta.changes.items():
         if not changed.changes:
             continue
-        if resource.type == ResourceType.TOPIC and resource.name not in image.topics.by_name:
+        if resource.type == ConfigResourceType.TOPIC and resource.name not in image.topics.by_name:
             continue  # its configuration went with it
         title = _title(resource)
         titles.append(title)

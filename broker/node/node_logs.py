@@ -18,6 +18,7 @@ from broker.network.sockets import segment_files_max
 from broker.node.formatting import METADATA_DIRECTORY
 from config.descriptor_limit import raise_descriptor_limit
 from config.node_config import NodeConfig
+from protocol.constants import NO_EPOCH
 from protocol.errors import StorageError
 from protocol.ids import Uuid
 from storage.directory import CloseJob, DirectoryError, LoadJob, LogDirectories, LogSettings
@@ -32,7 +33,6 @@ logger = logging.getLogger("broker.node.node")
 
 LOADED_AT_ONCE: Final = 32
 """The number of logs that are opened or closed in one job on a worker thread."""
-NO_EPOCH: Final = -1
 
 
 class NodeLogs:

@@ -30,12 +30,11 @@ from dataclasses import dataclass
 from typing import Final
 
 from broker.metadata.partitions import PartitionRegistration
+from protocol.constants import NO_EPOCH, NO_LEADER
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import TopicPartition, Uuid
 
 UNKNOWN_OFFSET: Final = -1
-NO_EPOCH: Final = -1
-NO_LEADER: Final = -1
 NEVER_S: Final = float("-inf")
 DISK_FULL_MAX_BYTES: Final = 0
 """The special `partition_max_bytes` that a follower sends when its disk is too full for the partition's records.

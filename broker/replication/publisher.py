@@ -44,7 +44,7 @@ import msgspec
 from broker.environment.environment import Clock, Executor
 from broker.environment.time_slicing import TimeSlicer, group_by, slices
 from broker.metadata.delta import MetadataDelta
-from broker.metadata.image import EMPTY_IMAGE, MetadataImage, ResourceType, TopicImage
+from broker.metadata.image import EMPTY_IMAGE, ConfigResourceType, MetadataImage, TopicImage
 from broker.metadata.part_deltas import ConfigsDelta
 from broker.metadata.partitions import PartitionRegistration
 from broker.metadata.publishers import LoaderManifest, LongWork
@@ -323,7 +323,7 @@ class ReplicaPublisher:
 
     def _concerned_by(self, delta: ConfigsDelta) -> list[TopicImage]:
         """Returns the topics whose settings have changed."""
-        topics = {resource.name: None for resource in delta.changes if resource.type == ResourceType.TOPIC}
+        topics = {resource.name: None for resource in delta.changes if resource.type == ConfigResourceType.TOPIC}
         return [image for image in map(self._image.topics.by_name.get, topics) if image is not None]
 
     def _replicas_of(self, topics: Iterable[TopicImage]) -> Iterator[Replica | None]:

@@ -21,7 +21,7 @@ from typing import Final
 from broker.environment.environment import Clock
 from broker.environment.samples import WindowedSum
 from broker.metadata.delta import MetadataDelta
-from broker.metadata.image import MetadataImage, ResourceType
+from broker.metadata.image import ConfigResourceType, MetadataImage
 from broker.metadata.publishers import LoaderManifest
 from config.dynamic import ConfigLayers
 from config.node_config import NodeConfig
@@ -137,7 +137,7 @@ class ReplicationQuotas:
         if delta.configs_delta is None:
             return
         for resource in delta.configs_delta.changes:
-            if resource.type == ResourceType.TOPIC:
+            if resource.type == ConfigResourceType.TOPIC:
                 config = image.configs.of(resource)
                 for key, quota in ((LEADER_REPLICAS, self.leader), (FOLLOWER_REPLICAS, self.follower)):
                     text = config.get(key, "").strip()

@@ -23,7 +23,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from broker.metadata.image import ResourceType as ConfigType
+from broker.metadata.image import ConfigResourceType
 from protocol.acls import CLUSTER_NAME, Operation, ResourceType
 from protocol.errors import ApiError, ErrorCode
 
@@ -79,9 +79,11 @@ def owner_of_config(config_type: int, name: str) -> tuple[ResourceType, str]:
     """Returns the resource whose ACLs protect a configuration. A topic or a group protects its own configuration, and
     the cluster protects all others.
     """
-    if config_type == ConfigType.TOPIC:
+    if config_type == ConfigResourceType.TOPIC:
         return ResourceType.TOPIC, name
-    return (ResourceType.GROUP, name) if config_type == ConfigType.GROUP else (ResourceType.CLUSTER, CLUSTER_NAME)
+    return (
+        (ResourceType.GROUP, name) if config_type == ConfigResourceType.GROUP else (ResourceType.CLUSTER, CLUSTER_NAME)
+    )
 
 
 def check(authorizer: Authorizer, origin: Origin, whole: Iterable[RequiredAcl], request: Any) -> None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from broker.metadata.image import ConfigResource, ResourceType
+from broker.metadata.image import ConfigResource, ConfigResourceType
 from broker.network.broker_links import BrokerConnections
 from broker.replication.leader.internal_producer import TIMEOUT_MS, InternalProducer
 from broker.sharing.context import SharingContext
@@ -58,7 +58,7 @@ class DeadLetterTopics:
         topic = image.topics.by_name.get(name)
         if topic is None or not topic.partitions:
             raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"{name} is being created")
-        values = self._context.layers().topic_values(image.configs.of(ConfigResource(ResourceType.TOPIC, name)))
+        values = self._context.layers().topic_values(image.configs.of(ConfigResource(ConfigResourceType.TOPIC, name)))
         self._check_rules(name, is_enabled=bool(values[ENABLE]))
         partition = source_partition % len(topic.partitions)
         leader_id = topic.partitions[partition].leader

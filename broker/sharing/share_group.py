@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from broker.coordinator.share_state.values import SharePartitionKey
-from broker.metadata.image import ConfigResource, ResourceType
+from broker.metadata.image import ConfigResource, ConfigResourceType
 from broker.sharing.context import SharingContext
 from broker.sharing.settings import ShareSettings, share_settings
 from broker.sharing.share_fetch import PartitionId
@@ -35,7 +35,7 @@ class ShareGroup:
     def settings(self) -> ShareSettings:
         layers, image = self.context.layers(), self.context.image()
         if self._settings_from[0] is not layers or self._settings_from[1] is not image:
-            overrides = image.configs.of(ConfigResource(ResourceType.GROUP, self.group_id))
+            overrides = image.configs.of(ConfigResource(ConfigResourceType.GROUP, self.group_id))
             self._settings = share_settings(layers, overrides, image.features.level(SHARE_VERSION))
             self._settings_from = layers, image
         return self._settings

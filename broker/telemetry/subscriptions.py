@@ -21,7 +21,7 @@ from typing import Final, NamedTuple
 
 from broker.environment.environment import Clock, Random
 from broker.metadata.delta import MetadataDelta
-from broker.metadata.image import ConfigsImage, MetadataImage, ResourceType
+from broker.metadata.image import ConfigResourceType, ConfigsImage, MetadataImage
 from broker.metadata.publishers import LoaderManifest
 from config.client_metrics import Subscription, check_client_metrics
 from config.definition import ConfigError
@@ -112,7 +112,7 @@ class Subscriptions:
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
         if delta.configs_delta is None:
             return
-        if any(resource.type == ResourceType.CLIENT_METRICS for resource in delta.configs_delta.changes):
+        if any(resource.type == ConfigResourceType.CLIENT_METRICS for resource in delta.configs_delta.changes):
             self._subscriptions = _subscriptions(image.configs)
             self._version += 1
 
@@ -225,7 +225,7 @@ def _matches(pattern: re.Pattern[str], attribute: str | None) -> bool:
 def _subscriptions(configs: ConfigsImage) -> list[Subscription]:
     found = []
     for resource, settings in configs.resources.items():
-        if resource.type == ResourceType.CLIENT_METRICS and settings:
+        if resource.type == ConfigResourceType.CLIENT_METRICS and settings:
             try:
                 check_client_metrics(settings)
             except ConfigError as error:  # Java's regular expressions differ slightly from Python's.

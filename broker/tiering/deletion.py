@@ -30,7 +30,7 @@ from itertools import chain, islice
 from typing import Final
 
 from broker.environment.time_slicing import compute_in_slices
-from broker.metadata.image import ConfigResource, MetadataImage, ResourceType
+from broker.metadata.image import ConfigResource, ConfigResourceType, MetadataImage
 from broker.replication.replica import Replica
 from broker.tiering.context import TieringContext, advance_log_start, lineage_of
 from broker.tiering.copying import uncopied_segments
@@ -91,7 +91,7 @@ class SegmentDeleter:
         for resource in changed:
             old, new = (each.topics.by_name.get(resource.name) for each in (before, after))
             # A topic that was deleted and created again has not had its tiering turned off.
-            if resource.type != ResourceType.TOPIC or old is None or new is None or old.id != new.id:
+            if resource.type != ConfigResourceType.TOPIC or old is None or new is None or old.id != new.id:
                 continue
             was_tiered, is_tiered = (layers.topic_values(each.configs.of(resource))[ENABLE] for each in (before, after))
             if is_tiered:

@@ -15,12 +15,12 @@ copied to remote storage (KIP-1023). Counterpart: TierStateMachine.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from typing import Final
 
 from broker.replication.replica import Replica
 from broker.tiering.context import TieringContext
 from broker.tiering.metadata_topic import MetadataTopic
 from broker.tiering.storage_manager import RemoteStorageManager
+from protocol.constants import EARLIEST, EARLIEST_LOCAL, EARLIEST_PENDING_UPLOAD
 from protocol.errors import ApiError, DecodeError, ErrorCode
 from protocol.ids import OffsetAndEpoch
 from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
@@ -32,10 +32,6 @@ from storage.producer_snapshot import decode_snapshot
 from storage.remote.errors import DamagedCopyError, StoreError
 from storage.remote.segment_format import SegmentIndexes
 from storage.remote.segment_metadata import RemoteSegment
-
-EARLIEST: Final = -2
-EARLIEST_LOCAL: Final = -4
-EARLIEST_PENDING_UPLOAD: Final = -6
 
 
 class FollowerStarts:

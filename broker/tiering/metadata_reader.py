@@ -25,6 +25,7 @@ from broker.metadata.image import TopicImage
 from broker.network.broker_links import BrokerConnections
 from broker.replication.replica import Replica
 from broker.tiering.context import TieringContext
+from protocol.constants import EARLIEST, LATEST
 from protocol.errors import ApiError, DecodeError, ErrorCode, StorageError
 from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
 from protocol.messages.fetch import FetchRequest, FetchResponse
@@ -37,8 +38,6 @@ from storage.remote.segment_metadata import SegmentEvent, decode_event
 
 logger = logging.getLogger(__name__)
 
-LATEST: Final = -1
-EARLIEST: Final = -2
 READ_BYTES: Final = 1 << 20
 RESPONSE_BYTES: Final = 8 << 20
 FETCH_WAIT_MS: Final = 1000

@@ -21,9 +21,10 @@ from client.consumer.subscription import Subscription
 from client.errors import ClientError, RefusedError, UnreachableError
 from client.groups import CONSUMER, Position, commit, committed, stable_offsets
 from client.membership import JoinOptions, Membership
-from client.offsets import EARLIEST, LATEST, READ_COMMITTED, UNKNOWN, list_offsets
+from client.offsets import UNKNOWN, list_offsets
 from client.reader import FetchConfig, Reader
 from client.settings import Settings
+from protocol.constants import EARLIEST, LATEST, READ_COMMITTED
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 from protocol.records.record import Record

@@ -13,9 +13,10 @@ from typing import Final, Generic, TypeVar
 
 from client.errors import ClientError, RefusedError
 from client.reader import Reader
+from protocol.constants import NO_EPOCH
 from protocol.errors import DecodeError, ErrorCode
 from protocol.ids import TopicPartition
-from protocol.records.fetched import NO_EPOCH, Fetched, batches_of, next_offset, next_position
+from protocol.records.fetched import Fetched, batches_of, next_offset, next_position
 from protocol.records.record import Record
 
 T = TypeVar("T")

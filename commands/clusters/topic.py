@@ -186,9 +186,9 @@ def _readable_settings(client: Client, topics: Collection[str]) -> dict[str, lis
 def _topic_rows(client: Client, topics: Collection[Topic]) -> Iterator[Row]:
     from client.configs import DEFAULT
     from client.log_dirs import leader_sizes
-    from client.offsets import EARLIEST, LATEST
     from client.partial_reader import PartialReader
     from client.tiered_storage import tiered_partitions
+    from protocol.constants import EARLIEST, LATEST
 
     leaders = {TopicPartition(topic.name, each.number): each.leader for topic in topics for each in topic.partitions}
     reader = PartialReader(client)
@@ -340,7 +340,8 @@ def _record_count_text(client: Client, names: Sequence[str]) -> str:
 
     The number is computed from offsets, so it is too high for compacted topics.
     """
-    from client.offsets import EARLIEST, LATEST, leaders, list_offsets
+    from client.offsets import leaders, list_offsets
+    from protocol.constants import EARLIEST, LATEST
 
     partitions = leaders(client, names)
     first = list_offsets(client, dict.fromkeys(partitions, EARLIEST))
@@ -362,8 +363,9 @@ _TRIM_COLUMNS = (
 
 def _run_trim(options: argparse.Namespace) -> int:
     from admin.offsets import CANNOT_TRIM_COMPACTED
-    from client.offsets import EARLIEST, LATEST, list_offsets
+    from client.offsets import list_offsets
     from client.records import delete_records
+    from protocol.constants import EARLIEST, LATEST
 
     before = _parse_before(options)
     attempts = Attempts()

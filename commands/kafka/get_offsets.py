@@ -10,21 +10,13 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from client.errors import ClientError
-from client.offsets import (
-    EARLIEST,
-    EARLIEST_LOCAL,
-    LATEST,
-    LATEST_TIERED,
-    MAX_TIMESTAMP,
-    UNKNOWN,
-    leaders,
-    list_offsets,
-)
+from client.offsets import UNKNOWN, leaders, list_offsets
 from client.topics import topic_names
 from commands.connecting.connection import open_client
 from commands.kafka.options import BOOTSTRAP_SERVER, COMMAND_CONFIG, Option, Options, ParsedOptions, ValueMode
 from commands.kafka.topic_filter import partition_rule, topic_pattern
 from common.escaping import escape
+from protocol.constants import EARLIEST, EARLIEST_LOCAL, LATEST, LATEST_TIERED, MAX_TIMESTAMP
 from protocol.ids import TopicPartition
 from protocol.internal_topics import COORDINATOR_TOPICS
 

@@ -15,12 +15,13 @@ from admin.offsets import END, OffsetSpec, OffsetSpecKind, resolve_offsets
 from client.advice import command
 from client.client import Client
 from client.errors import ClientError
-from client.offsets import EARLIEST, Offsets
+from client.offsets import Offsets
 from commands.connecting.librdkafka import as_client_errors, text_of, warn
 from commands.records.printer import Print
 from commands.records.read_loop import ReadLoop
 from commands.records.selection import Selection, describe_partitions
 from commands.records.time_range import TimeRange, TimeStart
+from protocol.constants import EARLIEST
 from protocol.ids import TopicPartition
 
 DISCOVERY_INTERVAL_S: Final = 10.0

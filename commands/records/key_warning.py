@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from admin.records import ProducerRecord
 from client.client import Client
 from client.errors import ClientError
-from client.offsets import EARLIEST, LATEST, leaders, offsets_at
+from client.offsets import leaders, offsets_at
 from client.produce import partition_for_key
 from client.range_reader import RangeReader
 from client.reader import FetchConfig
@@ -29,6 +29,7 @@ from commands.schemas.locator import NAME_IT, named_url, registry_of
 from commands.schemas.options import wants_encoding, wants_key_encoding
 from commands.terminal.rows import warn
 from protocol.acls import Operation
+from protocol.constants import EARLIEST, LATEST
 from protocol.internal_topics import SCHEMAS_TOPIC
 from protocol.records.record import Record
 

@@ -17,12 +17,13 @@ from typing import Final
 from admin.columns import FetchedRecords, Records
 from client.client import Client
 from client.errors import ClientError
-from client.offsets import EARLIEST, LATEST, Offsets, offsets_at
+from client.offsets import Offsets, offsets_at
 from client.range_reader import RangePart, RangeReader, damage_error
 from client.reader import FetchConfig
 from commands.connecting.librdkafka import warn
 from commands.records.selection import describe_partitions
 from common.quantities import pluralize
+from protocol.constants import EARLIEST, LATEST
 from protocol.errors import DecodeError
 from protocol.ids import TopicPartition
 from protocol.records.batch import CURRENT_MAGIC

@@ -16,12 +16,13 @@ from client.client import Client
 from client.configs import DEFAULT, GROUP, Resource, describe_configs
 from client.errors import ClientError, RefusedError
 from client.groups import SHARE
-from client.offsets import EARLIEST, EARLIEST_LOCAL, LATEST, offsets_at
+from client.offsets import offsets_at
 from client.reader import waiting_text
 from client.share_consumer import Acknowledgement, AcquiredRecords, ShareConsumer
 from commands.connecting.librdkafka import warn
 from commands.records.printer import Print
 from commands.records.read_loop import ReadLoop
+from protocol.constants import EARLIEST, EARLIEST_LOCAL, LATEST
 from protocol.errors import DecodeError, ErrorCode
 from protocol.ids import TopicPartition
 from protocol.records.fetched import Fetched, batches_of

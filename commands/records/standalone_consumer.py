@@ -15,11 +15,11 @@ from typing import Any, Final, NamedTuple, TypeVar
 from admin.columns import FetchedRecords, Records
 from client.client import Client
 from client.errors import ClientError, RefusedError
-from client.offsets import EARLIEST, LATEST
 from client.reader import FetchConfig, Reader
 from client.settings import Settings
 from commands.connecting.librdkafka import library, warn
 from common.escaping import escape
+from protocol.constants import EARLIEST, LATEST
 from protocol.errors import DecodeError, ErrorCode
 from protocol.ids import TopicPartition
 from protocol.records.fetched import Fetched, batches_of

@@ -11,10 +11,11 @@ from typing import Final, NamedTuple
 from admin.columns import FetchedRecords
 from client.client import Client
 from client.errors import ClientError
-from client.offsets import EARLIEST, LATEST, READ_COMMITTED, Offsets, leaders, offsets_at, offsets_since
+from client.offsets import Offsets, leaders, offsets_at, offsets_since
 from client.range_reader import RangeReader, damage_error
 from client.reader import FetchConfig
 from commands.sql.syntax import Bounds
+from protocol.constants import EARLIEST, LATEST, READ_COMMITTED
 from protocol.errors import DecodeError
 from protocol.ids import TopicPartition
 

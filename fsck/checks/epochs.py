@@ -16,6 +16,7 @@ from typing import Final, NamedTuple
 
 from fsck.checks.findings import FindingKind, Findings
 from fsck.checks.remedies import REMOVE, SCRUB_OR_REPAIR
+from protocol.constants import NO_EPOCH
 from protocol.errors import DecodeError
 from protocol.records.batch import RecordBatch
 from storage.checkpoints import LEADER_EPOCH_CHECKPOINT, EpochEntry, decode_leader_epochs
@@ -23,7 +24,6 @@ from storage.damage.unreadable import read_whole_file
 from storage.files import ReadableFiles
 from storage.leader_epochs import LeaderEpochs
 
-_NO_EPOCH: Final = -1
 _NEVER: Final = 2**63
 LEAP_MAX: Final = 1 << 16
 """The largest plausible jump in the leader epoch between two consecutive batches."""
@@ -55,7 +55,7 @@ class LeaderEpochCheck:
         self._findings = findings
         self._first_offset = first_offset
         self._end_offset = _NEVER if end_offset is None else end_offset
-        self._epoch = _NO_EPOCH
+        self._epoch = NO_EPOCH
         """The leader epoch of the last batch whose epoch this check considered correct."""
         self._suspect: _EpochSample | None = None
         """The previous batch, if its leader epoch was unexpected. The next batch shows whether the previous batch or
@@ -97,7 +97,7 @@ class LeaderEpochCheck:
     def add(self, path: str, batch: RecordBatch) -> None:
         epoch = batch.partition_leader_epoch
         offset = batch.base_offset
-        if epoch == _NO_EPOCH:
+        if epoch == NO_EPOCH:
             return  # It has an old format, or a repair has inserted it in place of lost records.
         recorded = self.epoch_at(offset)
         if recorded is None and self._first_offset <= offset < self._end_offset and not self._is_wrong:
@@ -113,7 +113,7 @@ class LeaderEpochCheck:
         self._epoch = epoch
 
     def _is_plausible(self, epoch: int) -> bool:
-        return self._epoch == _NO_EPOCH or 0 <= epoch - self._epoch <= LEAP_MAX
+        return self._epoch == NO_EPOCH or 0 <= epoch - self._epoch <= LEAP_MAX
 
     def end(self) -> None:
         if self._suspect is not None:

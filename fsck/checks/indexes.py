@@ -10,9 +10,10 @@ from __future__ import annotations
 from typing import Final
 
 from protocol.records.batch import RecordBatch
+from protocol.records.record import NO_TIMESTAMP
 from storage import offset_index, time_index
 from storage.offset_index import OffsetIndex
-from storage.time_index import NO_TIMESTAMP, TimeIndex
+from storage.time_index import TimeIndex
 
 _NEVER: Final = 2**63
 

@@ -14,6 +14,7 @@ from itertools import pairwise
 from fsck.checks.findings import FindingKind, Findings
 from fsck.checks.log import LogReport
 from fsck.checks.remedies import SCRUB_OR_REPAIR
+from protocol.constants import NO_EPOCH
 from protocol.errors import DecodeError
 from protocol.ids import TopicPartition
 from storage.checkpoints import CLEAN_SHUTDOWN, LEADER_EPOCH_CHECKPOINT, decode_clean_shutdown, decode_leader_epochs
@@ -22,7 +23,7 @@ from storage.damage.unreadable import read_whole_file
 from storage.files import ReadableFiles
 from storage.leader_epochs import LeaderEpochs
 from storage.leftovers import base_offsets_of
-from storage.manifest import NO_EPOCH, LogManifest, read_manifest
+from storage.manifest import LogManifest, read_manifest
 from storage.segment import LOG, file_name
 
 

@@ -19,7 +19,8 @@ from msgspec.structs import replace
 from broker.controller.candidates import candidate_ids
 from broker.metadata.history_choice import EPOCH_GAP
 from broker.metadata.image import MetadataImage, ProducerIdsImage
-from broker.metadata.partitions import NO_LEADER, RECOVERED, PartitionRegistration, without
+from broker.metadata.partitions import RECOVERED, PartitionRegistration, without
+from protocol.constants import NO_LEADER
 from protocol.extensions.log_recovery import UNKNOWN, Candidate, PendingElection
 from protocol.ids import TopicPartition
 

@@ -21,6 +21,7 @@ from fsck.checks.findings import FindingKind, Findings
 from fsck.checks.layout import find_segments
 from fsck.checks.log import nothing
 from fsck.checks.segment import has_entries, problem_with_records
+from protocol.constants import NO_EPOCH
 from protocol.records.batch import (
     ATTRIBUTES_POSITION,
     CURRENT_MAGIC,
@@ -39,7 +40,6 @@ from storage.segment import LOG, SWAP, file_name
 WHOLE_BATCH_BYTES_MAX: Final = 128 << 20
 _EPOCH_POSITION: Final = 12
 _MISNAMED: Final = re.compile(r"\d{1,19}\.log", re.ASCII)
-_NO_EPOCH: Final = -1
 
 
 class LostRange(NamedTuple):
@@ -280,12 +280,12 @@ class _Salvage:
                 self._kept_bounds.extend((batch.base_offset, batch.next_offset))
         epoch = batch.partition_leader_epoch
         recorded = None if self._epochs is None else self._epochs.epoch_for_offset(batch.base_offset)
-        if recorded is not None and epoch not in (recorded, _NO_EPOCH):
+        if recorded is not None and epoch not in (recorded, NO_EPOCH):
             epoch = recorded
             self._edits[number].append((batch.position + _EPOCH_POSITION, epoch.to_bytes(4, "big")))
         if self._runs and self._runs[-1].epoch == epoch:
             self._runs[-1] = self._runs[-1]._replace(batches=self._runs[-1].batches + 1)
-        elif epoch != _NO_EPOCH:
+        elif epoch != NO_EPOCH:
             self._runs.append(_EpochRun(epoch, 1, number, batch.position))
 
     # damaged parts
@@ -346,12 +346,12 @@ class _Salvage:
         For example, in the epochs 3, 9, 3, the 9 becomes 3. Epochs never decrease in a log, so the 9 must be a
         corrupted value.
         """
-        before = _NO_EPOCH
+        before = NO_EPOCH
         for run, following in zip_longest(self._runs, self._runs[1:]):
             after = None if following is None else following.epoch
-            leaps = run.epoch > after if after is not None else _NO_EPOCH < before < run.epoch - LEAP_MAX
+            leaps = run.epoch > after if after is not None else NO_EPOCH < before < run.epoch - LEAP_MAX
             if run.batches == 1 and (run.epoch < before or leaps):
-                epoch = before if before != _NO_EPOCH or after is None else after
+                epoch = before if before != NO_EPOCH or after is None else after
                 self._edits[run.source].append((run.position + _EPOCH_POSITION, epoch.to_bytes(4, "big", signed=True)))
             else:
                 before = max(before, run.epoch)

@@ -20,12 +20,13 @@ from admin.diagnosis.snapshot import Snapshot, Topic
 from client.client import Client
 from client.errors import ClientError, UnreachableError
 from client.log_dirs import leader_sizes
-from client.offsets import EARLIEST, offsets_from
+from client.offsets import offsets_from
 from client.tiered_storage import tiered_partitions
 from client.time_lag import ask_time_lags
 from gateway.console.charts.live_history import Point, append_sample
 from gateway.console.cluster_view import ClusterView, sum_sizes
 from protocol.acls import Operation
+from protocol.constants import EARLIEST
 from protocol.extensions.group_lag import TimeLag
 from protocol.ids import TopicPartition
 from protocol.internal_topics import INTERNAL_TOPICS, REMOTE_LOG_METADATA_TOPIC

@@ -31,6 +31,8 @@ HEADER_BYTES: Final = 61
 """The size of a batch header (Kafka's RECORD_BATCH_OVERHEAD)."""
 LOG_OVERHEAD_BYTES: Final = 12
 """The size of the base offset and length fields, which `batch_length` does not count."""
+MAGIC_POSITION: Final = 16
+"""The position of the format's version, which is the same in all formats."""
 CRC_POSITION: Final = 17
 ATTRIBUTES_POSITION: Final = 21
 CURRENT_MAGIC: Final = 2

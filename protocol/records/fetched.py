@@ -8,15 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from heapq import heapify, heappop
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
+from protocol.constants import NO_EPOCH
 from protocol.errors import DecodeError
 from protocol.ids import TopicPartition
 from protocol.records.batch import RecordBatch, iter_batches
 from protocol.records.control import ControlRecordType, decode_control_key
 from protocol.wire import Buffer
-
-NO_EPOCH: Final = -1
 
 
 class Fetched(NamedTuple):

@@ -20,6 +20,7 @@ from protocol.errors import DecodeError
 from protocol.records.batch import (
     COMPRESSION_MASK,
     LOG_OVERHEAD_BYTES,
+    MAGIC_POSITION,
     MESSAGE_BYTES_MIN,
     NO_PARTITION_LEADER_EPOCH,
     NO_PRODUCER_EPOCH,
@@ -37,7 +38,6 @@ from protocol.records.record import NO_SEQUENCE, NO_TIMESTAMP, Record
 from protocol.wire import Buffer
 
 _HEADER: Final = Struct(">qiIbb")
-_MAGIC_POSITION: Final = 16
 _FIELDS_POSITIONS: Final = (18, 26)
 """The position of the key length in a legacy message, indexed by magic."""
 
@@ -79,7 +79,7 @@ class LegacyRecordBatch(RecordBatch):
         self.records_count = len(offsets)
 
     def is_valid_crc(self) -> bool:
-        return crc32(self.buffer[_MAGIC_POSITION:]) == self.crc
+        return crc32(self.buffer[MAGIC_POSITION:]) == self.crc
 
     def payload(self, max_decompressed_bytes: int = DEFAULT_MAX_DECOMPRESSED_BYTES) -> Buffer:
         """Returns the encoded messages: this message itself, or the decompressed content if it is a wrapper."""

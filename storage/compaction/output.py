@@ -12,12 +12,13 @@ from collections.abc import Sequence
 from typing import Final
 
 from protocol.records.batch import ATTRIBUTES_POSITION, CONTROL_FLAG, DELETE_HORIZON_FLAG, RecordBatch
+from protocol.records.record import NO_TIMESTAMP
 from protocol.wire import Buffer
 from storage import transaction_index
 from storage.files import Files
 from storage.offset_index import RELATIVE_OFFSET_MAX, OffsetIndex
 from storage.segment import CLEANED, INDEX, LOG, SUFFIXES, TIME_INDEX, TRANSACTION_INDEX, file_name
-from storage.time_index import NO_TIMESTAMP, TimeIndex
+from storage.time_index import TimeIndex
 from storage.transaction_index import AbortedTransaction
 
 _PLACES_MAX: Final = 4096

@@ -26,6 +26,7 @@ from protocol.records.batch import (
     HEADER,
     HEADER_BYTES,
     LOG_OVERHEAD_BYTES,
+    MAGIC_POSITION,
     MESSAGE_BYTES_MIN,
     RecordBatch,
     read_batch,
@@ -37,7 +38,6 @@ from storage.files import PositionalReader
 from storage.offset_index import RELATIVE_OFFSET_MAX
 
 CHUNK_BYTES: Final = 1 << 20
-_MAGIC_POSITION: Final = 16
 _PREFIX: Final = Struct(">qiIbI")
 """The first fields of a batch: base offset, length, CRC (formats 0 and 1), magic, CRC (format 2).
 
@@ -282,7 +282,7 @@ class BatchChain:
         if not 0 <= magic <= CURRENT_MAGIC or length < MESSAGE_BYTES_MIN or end > self._size:
             return False
         is_old = magic < CURRENT_MAGIC
-        start = position + (_MAGIC_POSITION if is_old else ATTRIBUTES_POSITION)
+        start = position + (MAGIC_POSITION if is_old else ATTRIBUTES_POSITION)
         found = 0
         for at in range(start, end, CHUNK_BYTES):
             piece = self._file.pread(min(CHUNK_BYTES, end - at), at)
@@ -299,9 +299,9 @@ class BatchChain:
         for start in range(position + 1, self._size - HEADER_BYTES + 1, CHUNK_BYTES):
             # Chunks overlap by a header, so that every header is complete in one of them.
             piece = self._file.pread(min(CHUNK_BYTES + HEADER_BYTES - 1, self._size - start), start)
-            found = piece.find(CURRENT_MAGIC, _MAGIC_POSITION)
-            while 0 <= found < len(piece) - (HEADER_BYTES - _MAGIC_POSITION) + 1:
-                candidate = found - _MAGIC_POSITION
+            found = piece.find(CURRENT_MAGIC, MAGIC_POSITION)
+            while 0 <= found < len(piece) - (HEADER_BYTES - MAGIC_POSITION) + 1:
+                candidate = found - MAGIC_POSITION
                 if self._looks_like_batch(piece, candidate) and self._matches_checksum(start + candidate):
                     return start + candidate
                 found = piece.find(CURRENT_MAGIC, found + 1)

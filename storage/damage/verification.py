@@ -18,13 +18,14 @@ from protocol.errors import DecodeError
 from protocol.native import native as _native
 from protocol.records.batch import CURRENT_MAGIC, RecordBatch
 from protocol.records.control import ControlRecordType, decode_control_key
+from protocol.records.record import NO_TIMESTAMP
 from storage.damage.batch_chain import CHUNK_BYTES, BatchChain
 from storage.damage.digests import DigestBuilder
 from storage.damage.holes import Defect, Evidence, Verdict
 from storage.files import PositionalReader
 from storage.leader_epochs import LeaderEpochs
 from storage.offset_index import RELATIVE_OFFSET_MAX, OffsetIndex
-from storage.time_index import NO_TIMESTAMP, TimeIndex
+from storage.time_index import TimeIndex
 from storage.transaction_index import AbortedTransaction
 
 DOUBTS_MAX: Final = 8

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
 from protocol.ids import uuid_to_string
+from protocol.records.batch import MAGIC_POSITION
 from protocol.wire import Buffer
 from storage import transaction_index
 from storage.files import BytesReader, File, PositionalReader
@@ -55,7 +56,6 @@ downloaded in large blocks. The scanned batches are in a block that the fetch ne
 Index: TypeAlias = OffsetIndex | TimeIndex | transaction_index.TransactionIndex
 
 _OFFSET_BYTES: Final = 8
-_MAGIC_POSITION: Final = 16
 _CODEC_POSITIONS: Final = {0: 17, 1: 17, 2: 22}
 """Maps each magic value (message format) to the position of the compression codec's byte within a batch."""
 _CODEC_MASK: Final = 7
@@ -130,7 +130,7 @@ class CopySegment:
 
 def _is_compressed(file: PositionalReader) -> bool:
     header = file.pread(max(_CODEC_POSITIONS.values()) + 1, 0).ljust(32, b"\0")
-    return bool(header[_CODEC_POSITIONS.get(header[_MAGIC_POSITION], 0)] & _CODEC_MASK)
+    return bool(header[_CODEC_POSITIONS.get(header[MAGIC_POSITION], 0)] & _CODEC_MASK)
 
 
 def _compress(chunk: bytes) -> bytes:

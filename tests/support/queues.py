@@ -6,12 +6,13 @@ from collections.abc import Sequence
 
 from client.client import Client
 from client.configs import GROUP, Resource, alter_configs
-from client.offsets import LATEST, leaders, list_offsets, offsets_at
+from client.offsets import leaders, list_offsets, offsets_at
 from client.producer import NewRecord, Producer
 from client.share_consumer import Acknowledgement, ShareConsumer
 from client.share_groups import alter_start_offsets
 from client.topics import NewTopic, create_topic
 from config.dead_letters import ENABLE, TOPIC_NAME
+from protocol.constants import LATEST
 from protocol.ids import TopicPartition
 from tests.support.waiting import wait_until
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
 from broker.metadata.bootstrap import BOOTSTRAP_CHECKPOINT, default_bootstrap, encode_bootstrap
-from broker.metadata.image import ResourceType
+from broker.metadata.image import ConfigResourceType
 from broker.metadata.raft_log import DIRECTORY_NAME, KafkaMetadataLog, MetadataLogConfig
 from protocol.features import LATEST_METADATA_VERSION, METADATA_VERSION
 from protocol.ids import OffsetAndEpoch, Uuid
@@ -45,7 +45,7 @@ def topic_records(name: str, topic_id: Uuid, path: str, replicas: Sequence[int] 
         partition_epoch=0,
         directories=[directory_id(path)] * len(replicas),
     )
-    config = ConfigRecord(resource_type=ResourceType.TOPIC, resource_name=name, name="retention.ms", value="-1")
+    config = ConfigRecord(resource_type=ConfigResourceType.TOPIC, resource_name=name, name="retention.ms", value="-1")
     return [TopicRecord(name=name, topic_id=topic_id), partition, config]
 
 

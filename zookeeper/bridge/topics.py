@@ -21,6 +21,7 @@ from typing import Any, Final, TypeGuard
 
 from client.reassignments import Reassignment
 from client.topics import Partition, Topic
+from protocol.constants import NO_LEADER
 from protocol.ids import TopicPartition, uuid_to_string
 from zookeeper.bridge.configs import read_config, seen_path
 from zookeeper.bridge.plan import AddPartitions, AdminRequest, CreateTopic, DeleteTopic, Plan, Snapshot
@@ -32,7 +33,6 @@ from zookeeper.migration.znodes.topics import DELETED_TOPICS, state_path, topic_
 
 VERSION: Final = 3
 STATE_VERSION: Final = 1
-NO_LEADER: Final = -1
 
 
 def plan_topics(names: Iterable[str], cluster: Snapshot, tree: Tree, epoch: int) -> Plan:

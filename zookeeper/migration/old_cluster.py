@@ -15,12 +15,12 @@ from broker.metadata.image import (
     ClientQuotasImage,
     ClusterImage,
     ConfigResource,
+    ConfigResourceType,
     ConfigsImage,
     DelegationTokenImage,
     FeaturesImage,
     MetadataImage,
     ProducerIdsImage,
-    ResourceType,
     ScramImage,
     TopicImage,
     TopicsImage,
@@ -162,7 +162,7 @@ def _usable(
     usable: dict[ConfigResource, dict[str, str]] = {}
     ignored: set[str] = set()
     for resource, config in configs.items():
-        if resource.type != ResourceType.TOPIC:
+        if resource.type != ConfigResourceType.TOPIC:
             usable[resource] = dict(config)
             continue
         if resource.name not in topics:

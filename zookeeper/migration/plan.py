@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from broker.metadata.image import ResourceType
+from broker.metadata.image import ConfigResourceType
 from common.listing import some_of
 from config.listeners import SECURITY_PROTOCOLS, Voter
 from protocol.ids import OffsetAndEpoch
@@ -164,7 +164,7 @@ def describe(plan: Plan) -> Iterator[str]:
     """Yields the lines that describe a migration plan to the user."""
     image = plan.cluster.image
     partitions = sum(len(topic.partitions) for topic in image.topics.by_id.values())
-    settings = [each for each in image.configs.resources if each.type == ResourceType.TOPIC]
+    settings = [each for each in image.configs.resources if each.type == ConfigResourceType.TOPIC]
     yield f"cluster      {plan.cluster.id}"
     yield f"nodes        {', '.join(map(str, plan.properties))}"
     yield f"controllers  {', '.join(map(str, plan.voters))} ({plan.protocol})"

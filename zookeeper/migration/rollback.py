@@ -12,8 +12,9 @@ from collections.abc import Iterator, Mapping
 from itertools import chain
 from typing import Final, NamedTuple
 
-from broker.metadata.image import CLUSTER_DEFAULT, NO_PRODUCER_ID, USER, MetadataImage, QuotaEntity, ScramCredential
+from broker.metadata.image import CLUSTER_DEFAULT, USER, MetadataImage, QuotaEntity, ScramCredential
 from config.zookeeper import COMPATIBLE_RELEASE
+from protocol.records.batch import NO_PRODUCER_ID
 from protocol.sasl.scram import MECHANISMS, MECHANISMS_BY_TYPE
 from zookeeper.migration.errors import MigrationError
 from zookeeper.migration.kazoo_client import ANY_VERSION, Change

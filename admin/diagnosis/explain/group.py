@@ -23,8 +23,9 @@ from client.client import Client
 from client.errors import ClientError, RefusedError
 from client.groups import CLASSIC, SHARE, STREAMS, Group, committed
 from client.lag import PartitionLag, describe_full_lag
-from client.offsets import LATEST, READ_COMMITTED, leaders, offsets_from
+from client.offsets import leaders, offsets_from
 from client.time_lag import describe_time_lag
+from protocol.constants import LATEST, READ_COMMITTED
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, partition_for
 from protocol.extensions.group_lag import TimeLag
 from protocol.ids import TopicPartition

@@ -14,9 +14,10 @@ from client.advice import command
 from client.client import Client
 from client.configs import TOPIC, Resource, describe_configs
 from client.errors import ClientError
-from client.offsets import ANY_REPLICA, EARLIEST, LATEST, READ_COMMITTED, offsets_from
+from client.offsets import ANY_REPLICA, offsets_from
 from client.topics import describe_topics
 from common.quantities import count_text, duration_text, pluralize
+from protocol.constants import EARLIEST, LATEST, READ_COMMITTED
 from protocol.ids import TopicPartition
 
 

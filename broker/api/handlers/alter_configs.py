@@ -8,7 +8,7 @@ from __future__ import annotations
 from broker.api.handlers.config_changes import alter, check_broker, check_kind
 from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.controller.configs import check_keys, check_values
-from broker.metadata.image import ResourceType
+from broker.metadata.image import ConfigResourceType
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.alter_configs import AlterConfigsRequest, AlterConfigsResponse
 
@@ -28,8 +28,8 @@ def _check(resource: Resource, context: RequestContext) -> bool:
     check_keys([each.name for each in resource.configs])
     check_values([each.name for each in resource.configs if each.value is None])
     check_kind(resource.resource_type)
-    if resource.resource_type == ResourceType.BROKER_LOGGER:
+    if resource.resource_type == ConfigResourceType.BROKER_LOGGER:
         raise ApiError(ErrorCode.INVALID_REQUEST, "log levels can be changed only with IncrementalAlterConfigs")
-    if resource.resource_type == ResourceType.BROKER:
+    if resource.resource_type == ConfigResourceType.BROKER:
         check_broker(resource, context)
     return False

@@ -12,8 +12,6 @@ from broker.metadata.partitions import PartitionRegistration
 from broker.metadata.registrations import BrokerRegistration, Endpoint
 from protocol.errors import ErrorCode
 
-NO_LEADER = -1
-
 
 def endpoint(image: MetadataImage, broker_id: int, listener_name: str) -> Endpoint | None:
     """Returns a broker's endpoint for the named listener, or None if the broker is unknown or lacks that listener."""

@@ -21,11 +21,10 @@ from broker.controller.config_rules import NodeConfigRules
 from broker.controller.configs import operate
 from broker.environment.deferred import then
 from broker.environment.time_slicing import compute_in_slices, run_to_completion
-from broker.metadata.image import ConfigResource, ResourceType
+from broker.metadata.image import ConfigResource, ConfigResourceType
 from config.broker_changes import is_store_key, usable_settings
 from config.definition import ConfigError
-from protocol.acls import Operation
-from protocol.acls import ResourceType as AclResource
+from protocol.acls import Operation, ResourceType
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.alter_configs import AlterConfigsRequest, AlterConfigsResponse
 from protocol.messages.incremental_alter_configs import IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse
@@ -76,8 +75,8 @@ def _authorize(resource: NamedResource, context: RequestContext) -> None:
     """Raises ApiError if the resource is a broker or a broker's logger, and the sender may not alter it. The controller
     authorizes the other resource types.
     """
-    if resource.resource_type in (ResourceType.BROKER, ResourceType.BROKER_LOGGER):
-        context.require(Operation.ALTER_CONFIGS, AclResource.CLUSTER)
+    if resource.resource_type in (ConfigResourceType.BROKER, ConfigResourceType.BROKER_LOGGER):
+        context.require(Operation.ALTER_CONFIGS, ResourceType.CLUSTER)
 
 
 async def _alter_stores(
@@ -89,7 +88,7 @@ async def _alter_stores(
     """
     problems: dict[int, ApiError] = {}
     for resource in request.resources:
-        if resource.resource_type == ResourceType.BROKER:
+        if resource.resource_type == ConfigResourceType.BROKER:
             stored = stored_settings(resource.resource_name, context)
             try:
                 _authorize(resource, context)
@@ -187,7 +186,7 @@ def _merge_results(
 
 
 def check_kind(resource_type: int) -> None:
-    if resource_type not in ResourceType.ALL:
+    if resource_type not in ConfigResourceType.ALL:
         raise ApiError(ErrorCode.INVALID_REQUEST, f"resources of type {resource_type} have no configuration here")
 
 
@@ -204,7 +203,7 @@ def stored_settings(name: str, context: RequestContext) -> dict[str, str]:
 
     An empty name selects the cluster default.
     """
-    stored = context.node.metadata.image.configs.of(ConfigResource(ResourceType.BROKER, name))
+    stored = context.node.metadata.image.configs.of(ConfigResource(ConfigResourceType.BROKER, name))
     return usable_settings(stored, is_cluster_default=not name)
 
 
@@ -215,7 +214,7 @@ def altered_settings(
     settings = dict(stored)
     for name, operation, value in changes:
         current = settings.get(name, cluster_default.get(name))
-        new = operate(NodeConfigRules, ResourceType.BROKER, name, operation, value, current)
+        new = operate(NodeConfigRules, ConfigResourceType.BROKER, name, operation, value, current)
         if new is None:
             settings.pop(name, None)
         else:

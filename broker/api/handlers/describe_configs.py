@@ -24,7 +24,7 @@ from broker.api.handlers.node_status import (
 )
 from broker.environment.time_slicing import slices
 from broker.metadata.encoded import EncodedResponse, LongResponse
-from broker.metadata.image import ConfigResource, ResourceType
+from broker.metadata.image import ConfigResource, ConfigResourceType
 from broker.security.required_acls import owner_of_config
 from config import dead_letters
 from config.dynamic import ConfigEntry, ConfigSource
@@ -115,12 +115,14 @@ def _remote_tier(context: AnyContext) -> RemoteTier | None:
 
 
 def _is_one_broker(resource: Resource) -> bool:
-    return resource.resource_type == ResourceType.BROKER and bool(resource.resource_name)
+    return resource.resource_type == ConfigResourceType.BROKER and bool(resource.resource_name)
 
 
 def _result(resource: Resource, request: DescribeConfigsRequest, context: AnyContext) -> Result:
     result = Result(resource_type=resource.resource_type, resource_name=resource.resource_name)
-    alone = find_only_status(resource.configuration_keys) if resource.resource_type == ResourceType.BROKER else None
+    alone = (
+        find_only_status(resource.configuration_keys) if resource.resource_type == ConfigResourceType.BROKER else None
+    )
     try:
         if alone is not None and alone.access is Access.ANYONE:
             result.configs = _describe_public(alone, request, context)
@@ -129,7 +131,7 @@ def _result(resource: Resource, request: DescribeConfigsRequest, context: AnyCon
             context.require(
                 Operation.DESCRIBE_CONFIGS, *owner_of_config(resource.resource_type, resource.resource_name)
             )
-        if resource.resource_type == ResourceType.BROKER_LOGGER:
+        if resource.resource_type == ConfigResourceType.BROKER_LOGGER:
             result.configs = _loggers(resource, context)
         else:
             entries = _entries(resource, context)
@@ -165,26 +167,28 @@ def _entries(resource: Resource, context: AnyContext) -> list[ConfigEntry]:
     layers, configs = context.node.dynamic_config.layers, context.node.metadata.image.configs
     name, names = resource.resource_name, resource.configuration_keys or None  # empty means all
     match resource.resource_type:
-        case ResourceType.TOPIC:
+        case ConfigResourceType.TOPIC:
             problem = topic_name_problem(name)
             if problem is not None:
                 raise ApiError(ErrorCode.INVALID_TOPIC_EXCEPTION, problem)
             if name not in context.node.metadata.image.topics.by_name:
                 raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
             return layers.describe_topic(configs.of_topic(name), names)
-        case ResourceType.BROKER:
+        case ConfigResourceType.BROKER:
             if not name:
                 return layers.describe_cluster_default(names)
             check_own_id(name, context)
             return layers.describe_broker(names)
-        case ResourceType.GROUP:
+        case ConfigResourceType.GROUP:
             if not name:
                 raise ApiError(ErrorCode.INVALID_REQUEST, "the name of a group must not be empty")
-            return layers.describe_group(configs.of(ConfigResource(ResourceType.GROUP, name)), names)
-        case ResourceType.CLIENT_METRICS:
+            return layers.describe_group(configs.of(ConfigResource(ConfigResourceType.GROUP, name)), names)
+        case ConfigResourceType.CLIENT_METRICS:
             if not name:
                 raise ApiError(ErrorCode.INVALID_REQUEST, "the name of a subscription must not be empty")
-            return layers.describe_client_metrics(configs.of(ConfigResource(ResourceType.CLIENT_METRICS, name)), names)
+            return layers.describe_client_metrics(
+                configs.of(ConfigResource(ConfigResourceType.CLIENT_METRICS, name)), names
+            )
         case other:
             raise ApiError(ErrorCode.INVALID_REQUEST, f"resources of type {other} have no configuration here")
 

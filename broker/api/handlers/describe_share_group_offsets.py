@@ -15,7 +15,6 @@ from typing import Final
 
 from broker.api.handlers.context import RequestContext
 from broker.api.handlers.group_requests import share_requests
-from broker.coordinator.groups.end_offsets import EARLIEST
 from broker.coordinator.share_state.values import (
     NO_COUNT,
     NO_START_OFFSET,
@@ -26,6 +25,7 @@ from broker.coordinator.share_state.values import (
 )
 from broker.environment.time_slicing import slices
 from protocol.acls import Operation, ResourceType
+from protocol.constants import EARLIEST
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import ZERO_UUID, TopicPartition
 from protocol.messages.describe_share_group_offsets import (

@@ -11,6 +11,7 @@ from broker.api.handlers.context import RequestContext
 from broker.metadata.image import MetadataImage, TopicImage
 from broker.metadata.partitions import PartitionRegistration
 from protocol.acls import Operation, ResourceType
+from protocol.constants import NO_LEADER
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.describe_topic_partitions import (
     DescribeTopicPartitionsRequest,
@@ -88,7 +89,7 @@ def _partition(index: int, partition: PartitionRegistration, image: MetadataImag
     has_leader = cluster_view.leader_problem(image, partition, listener_name) == ErrorCode.NONE
     return Partition(
         partition_index=index,
-        leader_id=partition.leader if has_leader else cluster_view.NO_LEADER,
+        leader_id=partition.leader if has_leader else NO_LEADER,
         leader_epoch=partition.leader_epoch,
         replica_nodes=list(partition.replicas),
         isr_nodes=list(partition.isr),

@@ -24,7 +24,7 @@ from broker.api.handlers.fetch_without_session import Handle, fetch_without_sess
 from broker.network.server.outcome import Frame
 from broker.replication.leader.delayed import DelayedFetch
 from broker.replication.leader.fetch_positions import take_positions
-from broker.replication.leader.fetch_reader import CONSUMER_ID, READ_COMMITTED, FetchParams, available_bytes
+from broker.replication.leader.fetch_reader import FetchParams, available_bytes
 from broker.replication.leader.fetch_sessions import (
     FINAL_EPOCH,
     INITIAL_EPOCH,
@@ -35,6 +35,7 @@ from broker.replication.leader.fetch_sessions import (
 from broker.replication.leader.session_state import FetchSession
 from broker.replication.replica import Replica
 from protocol.acls import CLUSTER_NAME, Operation, ResourceType
+from protocol.constants import CONSUMER_ID, READ_COMMITTED
 from protocol.messages.fetch import FetchResponse
 from protocol.native import native as _native
 

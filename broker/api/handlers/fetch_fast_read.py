@@ -9,8 +9,8 @@ from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.environment.file_range import FileRange
 from broker.network.server.outcome import Parts
 from broker.replication.leader.fetch_reader import COPIED_BYTES_MAX, FetchParams
-from broker.replication.partition import NO_EPOCH
 from broker.replication.replica import Replica
+from protocol.constants import NO_EPOCH
 from protocol.errors import ApiError, StorageError
 from protocol.native import native as _native
 from protocol.wire import Buffer

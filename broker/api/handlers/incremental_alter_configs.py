@@ -15,7 +15,7 @@ from broker.api.handlers.config_changes import alter, check_broker, check_kind, 
 from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.controller.config_rules import NodeConfigRules
 from broker.controller.configs import LIST_OPERATIONS, ConfigOperation, check_keys, check_values, lacks_value, operate
-from broker.metadata.image import ResourceType
+from broker.metadata.image import ConfigResourceType
 from broker.security import audit
 from common.audit import logger as audit_logger
 from protocol.messages.incremental_alter_configs import (
@@ -28,7 +28,7 @@ Resource = IncrementalAlterConfigsRequest.AlterConfigsResource
 
 def handle(request: IncrementalAlterConfigsRequest, context: RequestContext) -> HandlerResult:
     for resource in request.resources:
-        if resource.resource_type == ResourceType.BROKER:
+        if resource.resource_type == ConfigResourceType.BROKER:
             _resolve_lists_from_file(resource, context)
     return alter(
         request,
@@ -51,12 +51,12 @@ def _resolve_lists_from_file(resource: Resource, context: RequestContext) -> Non
             each.config_operation in LIST_OPERATIONS
             and each.value is not None
             and in_file is not None
-            and NodeConfigRules.is_list(ResourceType.BROKER, each.name)
+            and NodeConfigRules.is_list(ConfigResourceType.BROKER, each.name)
             and each.name not in layers.cluster_default
             and not (resource.resource_name and each.name in layers.broker)
         ):
             operation, each.config_operation = each.config_operation, ConfigOperation.SET
-            each.value = operate(NodeConfigRules, ResourceType.BROKER, each.name, operation, each.value, in_file)
+            each.value = operate(NodeConfigRules, ConfigResourceType.BROKER, each.name, operation, each.value, in_file)
 
 
 def _handle_locally(resource: Resource, validate_only: bool, context: RequestContext) -> bool:
@@ -67,11 +67,11 @@ def _handle_locally(resource: Resource, validate_only: bool, context: RequestCon
     check_keys([each.name for each in resource.configs])
     check_values([key for key, operation, value in changes if lacks_value(operation, value)])
     check_kind(resource.resource_type)
-    if resource.resource_type == ResourceType.BROKER_LOGGER:
+    if resource.resource_type == ConfigResourceType.BROKER_LOGGER:
         check_own_id(name, context)
         _change_log_levels(name, changes, validate_only, context)
         return True
-    if resource.resource_type == ResourceType.BROKER:
+    if resource.resource_type == ConfigResourceType.BROKER:
         check_broker(resource, context)
     return False
 

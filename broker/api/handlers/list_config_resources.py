@@ -10,25 +10,25 @@ from collections.abc import Iterator
 
 from broker.api.handlers import cluster_view
 from broker.api.handlers.context import RequestContext
-from broker.metadata.image import MetadataImage, ResourceType
+from broker.metadata.image import ConfigResourceType, MetadataImage
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.list_config_resources import ListConfigResourcesRequest, ListConfigResourcesResponse
 
 Resource = ListConfigResourcesResponse.ConfigResource
 
 LISTED = (
-    ResourceType.GROUP,
-    ResourceType.CLIENT_METRICS,
-    ResourceType.BROKER_LOGGER,
-    ResourceType.BROKER,
-    ResourceType.TOPIC,
+    ConfigResourceType.GROUP,
+    ConfigResourceType.CLIENT_METRICS,
+    ConfigResourceType.BROKER_LOGGER,
+    ConfigResourceType.BROKER,
+    ConfigResourceType.TOPIC,
 )
 """The resource types that can be listed, in response order."""
 
 
 def handle(request: ListConfigResourcesRequest, context: RequestContext) -> ListConfigResourcesResponse:
     version = context.api_version
-    known = frozenset({ResourceType.CLIENT_METRICS}) if version == 0 else ResourceType.ALL
+    known = frozenset({ConfigResourceType.CLIENT_METRICS}) if version == 0 else ConfigResourceType.ALL
     requested = frozenset(request.resource_types) or known
     if not requested <= known:
         raise ApiError(ErrorCode.UNSUPPORTED_VERSION)
@@ -46,9 +46,9 @@ def handle(request: ListConfigResourcesRequest, context: RequestContext) -> List
 
 def _names(resource_type: int, image: MetadataImage, listener_name: str) -> Iterator[str]:
     match resource_type:
-        case ResourceType.TOPIC:
+        case ConfigResourceType.TOPIC:
             yield from image.topics.by_name
-        case ResourceType.BROKER | ResourceType.BROKER_LOGGER:
+        case ConfigResourceType.BROKER | ConfigResourceType.BROKER_LOGGER:
             for broker, _ in cluster_view.reachable_brokers(image, listener_name, fenced=True):
                 yield str(broker.id)
         case _:

@@ -12,11 +12,11 @@ from typing import Any, Final
 from broker.coordinator.transactions.transaction_verification import SupportedOperation
 from broker.replication.directories.slow_writes import AppendResult
 from broker.replication.leader.delayed import OffsetQueue
-from broker.replication.partition import NO_EPOCH
 from broker.replication.replica import ACKS_ALL, Replica
+from protocol.constants import NO_EPOCH
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.produce import ProduceResponse
-from protocol.records.batch import CURRENT_MAGIC, LOG_OVERHEAD_BYTES
+from protocol.records.batch import CURRENT_MAGIC, LOG_OVERHEAD_BYTES, MAGIC_POSITION
 from storage.log import AppendInfo
 from storage.producer_entry import VerificationGuard
 from storage.validation import RecordValidationError, ValidatedAppend, prepare_append
@@ -47,7 +47,6 @@ _NO_FAILURES: Final = frozenset(
     }
 )
 """The Produce errors that Kafka's metrics do not count as failed requests."""
-_MAGIC: Final = 16
 _ATTRIBUTES_LOW_BYTE: Final = 22
 _TRANSACTIONAL: Final = 0x10
 _COMPRESSION: Final = 0x07
@@ -65,7 +64,7 @@ def has_transaction(records: Any) -> bool:
         records is not None
         and len(records) > _ATTRIBUTES_LOW_BYTE
         and records[_ATTRIBUTES_LOW_BYTE] & _TRANSACTIONAL != 0
-        and records[_MAGIC] == CURRENT_MAGIC
+        and records[MAGIC_POSITION] == CURRENT_MAGIC
     )
 
 
@@ -203,6 +202,6 @@ class PartitionAppend:
 
 
 def _is_one_batch(records: memoryview) -> bool:
-    if len(records) <= _ATTRIBUTES_LOW_BYTE or records[_MAGIC] != CURRENT_MAGIC:
+    if len(records) <= _ATTRIBUTES_LOW_BYTE or records[MAGIC_POSITION] != CURRENT_MAGIC:
         return False
     return int.from_bytes(records[8:12], "big") + LOG_OVERHEAD_BYTES == len(records)

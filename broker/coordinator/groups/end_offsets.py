@@ -14,6 +14,7 @@ from broker.metadata.image import MetadataImage
 from broker.metadata.registrations import Endpoint
 from broker.network.broker_links import BrokerConnections
 from broker.replication.replica_manager import ReplicaManager
+from protocol.constants import CONSUMER_ID, EARLIEST, LATEST
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import TopicPartition, by_topic
 from protocol.schema import UnsupportedVersionError
@@ -23,9 +24,6 @@ if TYPE_CHECKING:
     from storage.log import Log
 
 TIMEOUT_S: Final = 5.0
-LATEST: Final = -1
-EARLIEST: Final = -2
-CONSUMER_ID: Final = -1
 
 
 class EndOffsets:

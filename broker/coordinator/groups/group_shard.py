@@ -46,6 +46,7 @@ from protocol.ids import ZERO_UUID, TopicPartition, Uuid
 from protocol.messages.delete_groups import DeleteGroupsResponse
 from protocol.messages.describe_groups import DescribeGroupsResponse
 from protocol.messages.list_groups import ListGroupsResponse
+from protocol.records.batch import NO_PRODUCER_ID
 from protocol.schema import Buffer
 
 if TYPE_CHECKING:
@@ -57,7 +58,6 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger(__name__)
 
-NO_PRODUCER_ID: Final = -1
 OFFSET_RECORD_TYPES: Final = record_types_of(LegacyOffsetCommitKey, OffsetCommitKey)
 DESCRIBE_NOT_FOUND_VERSION: Final = 6
 DEAD: Final = "Dead"

@@ -32,6 +32,7 @@ from broker.coordinator.groups.offsets import OffsetAndMetadata, OffsetKey, Offs
 from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, ShardTimers
 from broker.coordinator.runtime.sweep import Sweep
 from broker.metadata.losses import RECENT_MS, Adjustment, Losses
+from protocol.constants import LATEST, NO_EPOCH
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.errors import ApiError, ErrorCode
 from protocol.extensions.log_recovery import Loss
@@ -60,8 +61,6 @@ Such a consumer commits without a generation, and so does an admin tool. The coo
 apart. During this time, it treats such a commit as a consumer's, and may move the offset back. Afterwards, it treats
 the commit as an admin tool's.
 """
-NO_EPOCH: Final = -1
-LATEST: Final = -1
 
 
 class LostOffsets:

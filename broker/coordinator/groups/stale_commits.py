@@ -36,9 +36,9 @@ from msgspec.structs import replace
 
 from broker.coordinator.groups.classic.classic_group import ClassicGroup, GroupState
 from broker.coordinator.groups.classic.rebalances import RESET_WAIT_MS
-from broker.coordinator.groups.lost_offsets import NO_EPOCH
 from broker.coordinator.groups.offsets import is_valid_for
 from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, ShardTimers
+from protocol.constants import NO_EPOCH
 from protocol.errors import DecodeError
 from protocol.messages.consumer_protocol import ConsumerProtocolAssignment
 from protocol.messages.offset_commit import OffsetCommitRequest

@@ -6,12 +6,12 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final, TypeVar
 
 from broker.coordinator.groups.settings import StreamsSettings, Timings
-from broker.metadata.image import MetadataImage, ResourceType
+from broker.metadata.image import ConfigResourceType, MetadataImage
 from config.dynamic import ConfigLayers
 
 T = TypeVar("T")
 
-_GROUP: Final = ResourceType.GROUP
+_GROUP: Final = ConfigResourceType.GROUP
 
 
 class GroupTimings:

@@ -19,8 +19,6 @@ from typing import TypeAlias
 from broker.coordinator.transactions.transaction import (
     EPOCH_BUMP_VERSION,
     EPOCH_MAX,
-    NO_PRODUCER_EPOCH,
-    NO_PRODUCER_ID,
     ProducerIdAndEpoch,
     Transaction,
     TransactionState,
@@ -35,6 +33,7 @@ from broker.coordinator.transactions.transaction import (
 )
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
+from protocol.records.batch import NO_PRODUCER_EPOCH, NO_PRODUCER_ID
 
 TakeProducerId: TypeAlias = Callable[[], int | None]
 Decision: TypeAlias = Transaction | ErrorCode

@@ -29,15 +29,10 @@ from functools import partial
 import msgspec
 
 from broker.coordinator.transactions.partitions import Partitions, check_until
-from broker.coordinator.transactions.transaction import (
-    EPOCH_MAX,
-    NO_PRODUCER_EPOCH,
-    NO_PRODUCER_ID,
-    Transaction,
-    TransactionState,
-)
+from broker.coordinator.transactions.transaction import EPOCH_MAX, Transaction, TransactionState
 from protocol.extensions.transaction_calls import CheckResult, Commit, OpenTransaction, Outcome
 from protocol.ids import TopicPartition
+from protocol.records.batch import NO_PRODUCER_EPOCH, NO_PRODUCER_ID
 
 
 class LossRecovery:

@@ -43,6 +43,7 @@ from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import MetadataImage
 from broker.metadata.publishers import LoaderManifest
 from broker.metadata.registrations import Endpoint
+from protocol.constants import NO_LEADER
 from protocol.errors import DecodeError, ErrorCode
 from protocol.extensions.tags import Tag, decode_tag
 from protocol.ids import TopicPartition, by_topic
@@ -57,7 +58,6 @@ logger = logging.getLogger(__name__)
 RETRY_S: Final = 0.1
 PARTITIONS_OF_REQUEST: Final = 1000
 ENTRIES_OF_REQUEST: Final = 200
-NO_LEADER: Final = -1
 
 
 class MarkerStatus(Enum):

@@ -27,9 +27,8 @@ from msgspec.structs import replace
 
 from protocol.extensions.transaction_calls import Commit
 from protocol.ids import TopicPartition
+from protocol.records.batch import NO_PRODUCER_EPOCH, NO_PRODUCER_ID
 
-NO_PRODUCER_ID: Final = -1
-NO_PRODUCER_EPOCH: Final = -1
 NO_TIME: Final = -1
 EPOCH_MAX: Final = 2**15 - 1
 """The highest producer epoch. Clients only get lower epochs, so the coordinator can always bump the epoch to fence a

@@ -47,8 +47,6 @@ from broker.coordinator.transactions.pending_markers import Markers, PendingMark
 from broker.coordinator.transactions.settings import TransactionSettings
 from broker.coordinator.transactions.transaction import (
     EPOCH_BUMP_VERSION,
-    NO_PRODUCER_EPOCH,
-    NO_PRODUCER_ID,
     ProducerIdAndEpoch,
     Transaction,
     TransactionState,
@@ -67,6 +65,7 @@ from protocol.extensions.transaction_calls import CheckResult, Commit, OpenTrans
 from protocol.ids import TopicPartition, by_topic
 from protocol.messages.describe_transactions import DescribeTransactionsResponse
 from protocol.messages.list_transactions import ListTransactionsResponse
+from protocol.records.batch import NO_PRODUCER_EPOCH, NO_PRODUCER_ID
 from protocol.schema import Buffer
 
 T = TypeVar("T")

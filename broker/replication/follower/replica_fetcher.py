@@ -41,6 +41,7 @@ from broker.replication.follower.state_machine import (
 from broker.replication.leader.fetch_sessions import INITIAL_EPOCH
 from broker.replication.replica import Replica
 from common.peer_errors import PeerErrorLog
+from protocol.constants import EARLIEST, LATEST
 from protocol.errors import ApiError, ErrorCode, StorageError, error_code
 from protocol.extensions.tags import Tag, decode_tag
 from protocol.ids import TopicPartition
@@ -54,8 +55,6 @@ from storage.validation import UnexpectedAppendOffsetError
 
 logger = logging.getLogger(__name__)
 
-LATEST: Final = -1
-EARLIEST: Final = -2
 GRACE_S: Final = 0.005
 """How long newly added partitions wait for the response to a running fetch, before the fetcher interrupts that
 fetch.

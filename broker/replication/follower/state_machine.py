@@ -53,6 +53,7 @@ from broker.replication.follower.fetch_sizes import FetchSizes
 from broker.replication.leader.fetch_sessions import INITIAL_EPOCH, NO_SESSION, next_epoch
 from broker.replication.partition import DISK_FULL_MAX_BYTES
 from common.backoff import exponential_delay
+from protocol.constants import NO_EPOCH
 from protocol.errors import ErrorCode
 from protocol.ids import OffsetAndEpoch, TopicPartition, Uuid
 from protocol.messages.fetch import FetchRequest, FetchResponse
@@ -62,7 +63,6 @@ from storage.log import RemotePrefix
 from storage.log_config import LogConfig
 
 FIRST_BACKOFF_S: Final = 0.02
-NO_EPOCH: Final = -1
 NAMED_AT_ONCE: Final = 80
 """The maximum number of partitions that one fetch request adds to a fetch session.
 

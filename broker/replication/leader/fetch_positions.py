@@ -12,8 +12,9 @@ from typing import Any, Final
 
 from broker.replication.leader.fetch_reader import FetchHost, FetchParams, may_diverge
 from broker.replication.leader.session_state import FetchPartition, FetchSession
-from broker.replication.partition import DISK_FULL_MAX_BYTES, NO_EPOCH, UNKNOWN_OFFSET
+from broker.replication.partition import DISK_FULL_MAX_BYTES, UNKNOWN_OFFSET
 from broker.replication.replica import Replica
+from protocol.constants import NO_EPOCH
 
 TAKEN_AT_ONCE: Final = 1000
 """The maximum number of partitions that `take_positions` handles per fetch request, so that no request blocks the event

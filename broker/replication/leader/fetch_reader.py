@@ -30,10 +30,11 @@ import msgspec
 
 from broker.environment.file_range import FileRange
 from broker.replication.leader.session_state import FetchPartition, PartitionResponses
-from broker.replication.partition import NO_EPOCH, FollowerState
+from broker.replication.partition import FollowerState
 from broker.replication.removed_tombstones import RemovedTombstones
 from broker.replication.replica import Replica
 from protocol.compiler import shared_default
+from protocol.constants import CONSUMER_ID, NO_EPOCH
 from protocol.errors import ApiError, ErrorCode, StorageError
 from protocol.extensions.tags import Tag, encode_tag
 from protocol.ids import ZERO_UUID, Uuid
@@ -52,8 +53,6 @@ if TYPE_CHECKING:
 
 PartitionData = FetchResponse.PartitionData
 
-CONSUMER_ID: Final = -1
-READ_COMMITTED: Final = 1
 UNKNOWN: Final = -1
 NOT_URGENT: Final = frozenset({ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION})
 """The errors that do not end a fetch's wait. If they ended it, a client that keeps fetching a deleted topic would

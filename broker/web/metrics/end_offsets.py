@@ -24,13 +24,14 @@ from collections.abc import Iterator, Mapping, Set
 from itertools import islice
 from typing import TYPE_CHECKING, Final, TypeAlias
 
-from broker.api.handlers.list_offsets import CONSUMER_ID, LATEST, PARTITIONS_AT_ONCE
+from broker.api.handlers.list_offsets import PARTITIONS_AT_ONCE
 from broker.environment.environment import Clock
 from broker.metadata.image import MetadataImage
 from broker.metadata.registrations import Endpoint
 from broker.replication.follower.leader_connection import LeaderConnection
 from broker.web.metrics.page import Slices
 from common.log_throttle import LogThrottle
+from protocol.constants import CONSUMER_ID, LATEST
 from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
 from protocol.schema import UnsupportedVersionError
 

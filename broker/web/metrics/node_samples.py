@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING, Final
 
 from prometheus_client.process_collector import ProcessCollector
 
-from broker.api.handlers.list_offsets import EARLIEST
 from broker.environment.environment import Environment, Executor, disk_bytes, thread_cpu_s
 from broker.security.quotas.client_quotas import Quota
 from broker.web.http import HttpServer
@@ -32,6 +31,7 @@ from broker.web.metrics.request_samples import connection_samples, request_sampl
 from broker.web.metrics.tiering_samples import tiering_samples
 from common.version import KAFKA_VERSION, __version__
 from config.authorizer import CLASS, STANDARD
+from protocol.constants import EARLIEST
 from protocol.extensions.apply_status import ApplyState
 from protocol.extensions.refusals import RefusalKind
 from protocol.extensions.safeguards import Reason

@@ -8,9 +8,10 @@ from typing import Final
 
 from client.client import Client
 from client.errors import RefusedError, UnreachableError, check
-from client.offsets import EARLIEST, leaders, offsets_at
+from client.offsets import leaders, offsets_at
 from client.range_reader import RangeReader, damage_error
 from client.reader import NAMES_TOPICS, FetchConfig, waiting_text
+from protocol.constants import EARLIEST
 from protocol.errors import DecodeError, ErrorCode
 from protocol.ids import TopicPartition
 from protocol.messages.fetch import FetchRequest, FetchResponse

@@ -10,8 +10,9 @@ from collections.abc import Collection, Mapping
 from typing import Final
 
 from client.client import Client
-from client.offsets import EARLIEST, LATEST, offsets_at
+from client.offsets import offsets_at
 from gateway.console.records.cursor import Span
+from protocol.constants import EARLIEST, LATEST
 from protocol.ids import TopicPartition
 
 NOT_STARTED: Final = Span(10**18 - 1, 10**18 - 1)

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from client.client import Client
 from client.errors import ClientError, check
-from client.offsets import EARLIEST, LATEST, offsets_at, offsets_since, within_log
+from client.offsets import offsets_at, offsets_since, within_log
 from common.quantities import pluralize
 from gateway.console.records.cursor import STEP, Cursor, Direction, Span
 from gateway.console.records.fetching import range_reader
@@ -22,6 +22,7 @@ from gateway.console.records.scanning import scan
 from gateway.console.records.searching import Search
 from gateway.console.records.shown import Row, row_of
 from gateway.console.records.time_ends import find_ends
+from protocol.constants import EARLIEST, LATEST
 from protocol.ids import ZERO_UUID, TopicPartition
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.records.batch import RecordBatch

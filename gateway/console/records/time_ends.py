@@ -14,8 +14,9 @@ from collections.abc import Collection
 from typing import Final
 
 from client.client import Client
-from client.offsets import LATEST, Offsets, offsets_at, offsets_since
+from client.offsets import Offsets, offsets_at, offsets_since
 from gateway.console.records.fetching import range_reader
+from protocol.constants import LATEST
 from protocol.ids import TopicPartition
 
 LOOKAHEAD_OFFSETS: Final = 5000

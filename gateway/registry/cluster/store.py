@@ -19,10 +19,10 @@ from contextlib import contextmanager
 from typing import Final, NamedTuple
 
 from client.errors import ClientError, RefusedError, UnreachableError
-from client.offsets import EARLIEST
 from common.backoff import Backoff
 from gateway.registry.cluster.topic import SchemasTopic
 from gateway.registry.state.state import State
+from protocol.constants import EARLIEST
 from protocol.errors import DecodeError, ErrorCode
 from protocol.ids import Uuid
 from protocol.internal_topics import SCHEMAS_PRODUCER_ID

@@ -19,11 +19,12 @@ from typing import Final, TypeVar
 from client.client import Client
 from client.configs import TOPIC, Resource, alter_configs, describe_configs
 from client.errors import ClientError, RefusedError, UnreachableError, check
-from client.offsets import LATEST, offsets_from
+from client.offsets import offsets_from
 from client.topics import NewTopic, create_replicated_topic
 from gateway.registry.options import Options
 from gateway.registry.state.records import TopicRecord
 from protocol.acls import Operation
+from protocol.constants import LATEST
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition, Uuid
 from protocol.internal_topics import SCHEMAS_PRODUCER_ID, SCHEMAS_TOPIC

@@ -25,7 +25,6 @@ from client.addresses import Address
 from client.consumer.consumer import Consumer, ConsumerSettings
 from client.consumer.fetch_buffer import MemoryBudget
 from client.errors import ClientError
-from client.offsets import EARLIEST, LATEST
 from gateway.http.api import NO_CONTENT, ApiError, Handler, Request, Response, decode_json
 from gateway.rest import errors
 from gateway.rest.callers import Body, Caller, Callers
@@ -34,6 +33,7 @@ from gateway.rest.instances import JOINING_S, Instance, InstanceKey, Instances, 
 from gateway.rest.settings import RESETS, TRUTHS, ProxySettings, word
 from gateway.rest.times import milliseconds_of
 from gateway.rest.v2.records import records
+from protocol.constants import EARLIEST, LATEST
 from protocol.ids import TopicPartition
 from protocol.patterns.pattern import compile_pattern
 from protocol.patterns.syntax import PatternError

@@ -7,11 +7,12 @@ from typing import Any, Final
 
 from client.configs import TOPIC, Resource, describe_configs
 from client.errors import RefusedError
-from client.offsets import EARLIEST, LATEST, offsets_at
+from client.offsets import offsets_at
 from client.topics import Partition, Topic, describe_topics, topic_names
 from gateway.http.api import ApiError
 from gateway.rest.callers import Call
 from gateway.rest.errors import PARTITION_NOT_FOUND, UNKNOWN_TOPIC_OR_PARTITION
+from protocol.constants import EARLIEST, LATEST
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 from protocol.internal_topics import COORDINATOR_TOPICS

@@ -17,7 +17,7 @@ from broker.controller.heartbeats import BrokerControlState
 from broker.controller.reassignment import alter_partition_reassignments
 from broker.controller.view import UNCLEAN_LEADER_ELECTION, ControllerResult, ControllerSettings, ControllerView
 from broker.environment.time_slicing import run_to_completion
-from broker.metadata.image import ResourceType
+from broker.metadata.image import ConfigResourceType
 from broker.metadata.image_records import VersionedRecord
 from broker.metadata.partitions import RECOVERING, PartitionRegistration
 from broker.metadata.registrations import LOST_DIRECTORY, UNASSIGNED_DIRECTORY
@@ -177,7 +177,7 @@ class Controller:
             level_record(ELIGIBLE_LEADER_REPLICAS_VERSION, int(metadata.has_elr)),
             *registrations,
             *topic_records(TOPIC, 1, [partition]),
-            config_record(ResourceType.TOPIC, TOPIC, MIN_ISR, str(metadata.min_isr)),
+            config_record(ConfigResourceType.TOPIC, TOPIC, MIN_ISR, str(metadata.min_isr)),
         )
         return ControllerView(image, RULES, SETTINGS)
 
@@ -240,7 +240,7 @@ def reassign(
     view: ControllerView, target: tuple[int, ...] | None, allows_unclean: bool = False
 ) -> Sequence[VersionedRecord]:
     if allows_unclean:
-        setting = config_record(ResourceType.TOPIC, TOPIC, UNCLEAN_LEADER_ELECTION, "true")
+        setting = config_record(ConfigResourceType.TOPIC, TOPIC, UNCLEAN_LEADER_ELECTION, "true")
         view = view._replace(image=replayed(view.image, [setting]))
     replicas = None if target is None else list(target)
     partition = ReassignRequest.ReassignablePartition(partition_index=0, replicas=replicas)
@@ -254,7 +254,7 @@ def elect(view: ControllerView, election_type: int) -> Sequence[VersionedRecord]
 
 
 def set_min_isr(view: ControllerView, value: int) -> Sequence[VersionedRecord]:
-    request = altering(alteration(ResourceType.TOPIC, TOPIC, (MIN_ISR, ConfigOperation.SET, str(value))))
+    request = altering(alteration(ConfigResourceType.TOPIC, TOPIC, (MIN_ISR, ConfigOperation.SET, str(value))))
     return run_to_completion(incremental_alter_configs(view, request)).records
 
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import cache
 
-from broker.metadata.partitions import NO_LEADER, without
+from broker.metadata.partitions import without
+from protocol.constants import NO_LEADER
 from tests.faults.elections.controller import Metadata, Status
 from tests.faults.elections.model import ONLINE, Event, Log, LogLocation, State
 

@@ -17,7 +17,7 @@ from broker.controller import leadership
 from broker.controller.heartbeats import BrokerControlState
 from broker.controller.view import ControllerView
 from broker.environment.time_slicing import run_to_completion
-from broker.metadata.image import ResourceType
+from broker.metadata.image import ConfigResourceType
 from broker.metadata.partitions import RECOVERED, RECOVERING, PartitionRegistration, without
 from protocol.extensions.log_recovery import LOG_RECOVERY_FEATURE, UNKNOWN, IntactLogs, LogReport, LogReports
 from protocol.extensions.tags import Tag, encode_tag
@@ -66,7 +66,7 @@ def _build_view(metadata: Metadata) -> ControllerView:
         record.features.append(record.BrokerFeature(name=LOG_RECOVERY_FEATURE))
     image = image_of(level_record(ELIGIBLE_LEADER_REPLICAS_VERSION, int(metadata.has_elr)), *registrations)
     record, _ = metadata.partition.to_record(TOPIC_ID, 0, image.features.metadata_version, elr_enabled=True)
-    setting = config_record(ResourceType.TOPIC, TOPIC, MIN_ISR, str(metadata.min_isr))
+    setting = config_record(ConfigResourceType.TOPIC, TOPIC, MIN_ISR, str(metadata.min_isr))
     image = replayed(image, [*topic_records(TOPIC, 1, [record]), setting])
     return ControllerView(image, RULES, SETTINGS, reported_logs=Reports({}))
 

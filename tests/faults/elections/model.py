@@ -14,9 +14,10 @@ from typing import NamedTuple
 
 from broker.controller.heartbeats import BrokerControlState
 from broker.controller.leadership import PREFERRED_ELECTION, UNCLEAN_ELECTION
-from broker.metadata.partitions import NO_LEADER, without
+from broker.metadata.partitions import without
 from broker.replication.partition import Partition
 from broker.replication.publisher import _is_needed
+from protocol.constants import NO_LEADER
 from protocol.ids import TopicPartition
 from tests.faults.elections import controller as requests
 from tests.faults.elections.controller import Controller, Decision, Directory, Metadata, Status

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from functools import cache
 from typing import NamedTuple
 
-from broker.metadata.partitions import NO_LEADER
+from protocol.constants import NO_LEADER
 from tests.faults.elections import invariants
 from tests.faults.elections.controller import Metadata
 from tests.faults.elections.model import Event, Model, State, apply_event

@@ -5,7 +5,7 @@ import logging
 
 import pytest
 
-from broker.metadata.image import ResourceType
+from broker.metadata.image import ConfigResourceType
 from broker.replication.leader.read_replicas import RACK_AWARE_SELECTOR
 from protocol.errors import ErrorCode
 from protocol.messages.end_txn import EndTxnRequest, EndTxnResponse
@@ -323,7 +323,7 @@ def test_the_setting_leaves_only_the_evidence():
     cluster = Cluster()
 
     async def test():
-        await cluster.configure(ResourceType.BROKER, "", {"barnabas.impaired.failover.enable": "false"})
+        await cluster.configure(ConfigResourceType.BROKER, "", {"barnabas.impaired.failover.enable": "false"})
         await asyncio.sleep(1)
         victim = cluster.standbys[0]
         heal = cluster.strike(victim, "disk")
@@ -356,7 +356,7 @@ def test_probes_leave_no_trace(caplog):
 
     async def test():
         limits = {"max.connections.per.ip": 1, "max.connection.creation.rate": 1}
-        await cluster.configure(ResourceType.BROKER, "", limits)
+        await cluster.configure(ConfigResourceType.BROKER, "", limits)
         await asyncio.sleep(2)
         nodes = [each.node for each in cluster.machines]
         servers = [server for node in nodes for server in (node.broker.server, node.controller_server)]

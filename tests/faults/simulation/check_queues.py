@@ -12,7 +12,7 @@ from typing import Any
 from unittest.mock import patch
 
 from broker.coordinator.share_state.values import StateResult
-from broker.metadata.image import ConfigResource, ResourceType
+from broker.metadata.image import ConfigResource, ConfigResourceType
 from broker.sharing.acquisition import AcquireParams
 from broker.sharing.context import SharingContext
 from broker.sharing.in_flight import StateChange
@@ -33,7 +33,7 @@ class QueueCheck(Check):
     def knows_settings(self, machine: Machine) -> bool:
         if machine.node is None or not machine.is_started:
             return False
-        return bool(machine.node.quorum.cache.image.configs.of(ConfigResource(ResourceType.GROUP, QUEUE)))
+        return bool(machine.node.quorum.cache.image.configs.of(ConfigResource(ConfigResourceType.GROUP, QUEUE)))
 
     @contextmanager
     def listening(self) -> Iterator[None]:

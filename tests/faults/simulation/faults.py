@@ -12,7 +12,7 @@ from functools import partial
 from inspect import isawaitable
 from typing import TYPE_CHECKING, Any, Final
 
-from broker.metadata.image import MetadataImage, ResourceType
+from broker.metadata.image import ConfigResourceType, MetadataImage
 from protocol.coordinator.partitioning import SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC
 from protocol.errors import ErrorCode
 from protocol.messages.add_raft_voter import AddRaftVoterRequest, AddRaftVoterResponse
@@ -682,7 +682,7 @@ class Faults:
 
     def _set_topic_config(self, name: str, value: str) -> str:
         topic, _ = self._partition()
-        request = alter_configs_request(ResourceType.TOPIC, topic, {name: value})
+        request = alter_configs_request(ConfigResourceType.TOPIC, topic, {name: value})
         self._ask(lambda admin: admin.ask_any(request, IncrementalAlterConfigsResponse))
         return f"{name}={value} of {topic}"
 

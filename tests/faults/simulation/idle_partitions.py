@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 from broker.replication.leader.idle_responses import IdleResponse
 from broker.replication.leader.session_state import FetchPartition, IdlePartition
-from broker.replication.partition import NO_EPOCH
 from broker.replication.replica import Replica
+from protocol.constants import NO_EPOCH
 
 
 def _check_response(idle: IdleResponse) -> Iterator[str]:

@@ -11,7 +11,7 @@ from typing import Final
 
 from admin.balance.layout import Broker, Layout, LogDir, Moves, Partition
 from admin.balance.planner import plan_decommission, plan_rebalance
-from broker.metadata.image import ResourceType
+from broker.metadata.image import ConfigResourceType
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, partition_for
 from protocol.ids import TopicPartition
 from protocol.messages.elect_leaders import ElectLeadersRequest, ElectLeadersResponse
@@ -44,9 +44,9 @@ class OperatorFaults(Faults):
         broker = str(self._rng.choice(self._world.brokers).id)
         kind, name, settings = self._rng.choice(
             (
-                (ResourceType.TOPIC, TOPIC, TOPIC_SETTINGS),
-                (ResourceType.BROKER, broker, BROKER_SETTINGS),
-                (ResourceType.BROKER, "", BROKER_SETTINGS),
+                (ConfigResourceType.TOPIC, TOPIC, TOPIC_SETTINGS),
+                (ConfigResourceType.BROKER, broker, BROKER_SETTINGS),
+                (ConfigResourceType.BROKER, "", BROKER_SETTINGS),
             )
         )
         key, value = self._rng.choice(settings)
@@ -125,7 +125,7 @@ class OperatorFaults(Faults):
             directories = machine.node.directories if machine.node is not None and machine.is_started else None
             return directories is not None and all(each.log_dir != path for each in directories.logs.values())
 
-        self._alter(ResourceType.BROKER, str(machine.id), CORDONED, path)
+        self._alter(ConfigResourceType.BROKER, str(machine.id), CORDONED, path)
         await self._run_moves(plan_decommission(self._layout(), [machine.id], path))
         if await self._wait_until(is_empty) and await self._settle() and is_empty():
             await self._stop(machine, is_clean=True)
@@ -134,7 +134,7 @@ class OperatorFaults(Faults):
             self._start(machine)
             await self._settle()
             await self._world.sleep(1.0)
-        self._alter(ResourceType.BROKER, str(machine.id), CORDONED, None)
+        self._alter(ConfigResourceType.BROKER, str(machine.id), CORDONED, None)
         return f"{path} of {machine}"
 
     def _layout(self) -> Layout:

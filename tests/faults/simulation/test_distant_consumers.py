@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from broker.metadata.image import ResourceType
+from broker.metadata.image import ConfigResourceType
 from broker.network.server.response_limit import FIRST_BYTES
 from common.tcp_info import read_tcp_info
 from protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
@@ -33,7 +33,7 @@ def read(partitions, link, until, settings=None, *, is_compacted=False, allows_t
     async def test():
         await (cluster.fill_compacted if is_compacted else cluster.fill)(partitions)
         if settings:
-            await cluster.configure(ResourceType.BROKER, "", settings)
+            await cluster.configure(ConfigResourceType.BROKER, "", settings)
         cluster.move_away(CONSUMER_HOST, *link)
         consumers.append(consumer := DistantConsumer(cluster, **options))
         reading = consumer.read(lambda: until(consumer) or (consumer.timeouts and not allows_timeouts))

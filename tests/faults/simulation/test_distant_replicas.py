@@ -5,7 +5,7 @@ from unittest.mock import patch
 
 import pytest
 
-from broker.metadata.image import ResourceType
+from broker.metadata.image import ConfigResourceType
 from broker.replication.follower.fetchers import LINGER_S
 from broker.replication.follower.state_machine import FetcherStateMachine, FetchState
 from broker.replication.replica import Replica
@@ -56,7 +56,7 @@ def test_the_size_of_a_backlogs_fetches(copied, settings, of_topic, largest):
 
     async def test():
         await cluster.fill([[500_000] * 34])
-        await cluster.configure(ResourceType.TOPIC, BACKLOG, of_topic)
+        await cluster.configure(ConfigResourceType.TOPIC, BACKLOG, of_topic)
         await cluster.add_replica(2)
         await cluster.until(cluster.is_copied)
         assert largest - 500_000 < max(copied) <= largest

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from broker.metadata.image import ResourceType
+from broker.metadata.image import ConfigResourceType
 from protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
     AlterPartitionReassignmentsResponse,
@@ -33,12 +33,12 @@ async def begin_moves(cluster, batches):
         for _ in range(count):
             assert not await cluster.produce("moved", number, BATCH_BYTES)
     for node in cluster.nodes:
-        await cluster.configure(ResourceType.BROKER, node, {LEADER_RATE: RATE, FOLLOWER_RATE: RATE})
+        await cluster.configure(ConfigResourceType.BROKER, node, {LEADER_RATE: RATE, FOLLOWER_RATE: RATE})
     lists = {
         LEADER_REPLICAS: ",".join(f"{number}:{node}" for number in numbers for node in (1, 2)),
         FOLLOWER_REPLICAS: ",".join(f"{number}:3" for number in numbers),
     }
-    await cluster.configure(ResourceType.TOPIC, "moved", lists)
+    await cluster.configure(ConfigResourceType.TOPIC, "moved", lists)
     cls = AlterPartitionReassignmentsRequest
     partitions = [cls.ReassignablePartition(partition_index=each, replicas=[1, 3]) for each in numbers]
     request = cls(topics=[cls.ReassignableTopic(name="moved", partitions=partitions)])

@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 from unittest.mock import patch
 
-from broker.metadata.image import ResourceType
+from broker.metadata.image import ConfigResourceType
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC
 from protocol.errors import ErrorCode
 from protocol.features import ELIGIBLE_LEADER_REPLICAS_VERSION
@@ -468,7 +468,7 @@ class World:
     async def _create(self, admin: Client) -> None:
         plan = self.plan
         while plan.cluster_settings:
-            request = alter_configs_request(ResourceType.BROKER, "", plan.cluster_settings)
+            request = alter_configs_request(ConfigResourceType.BROKER, "", plan.cluster_settings)
             altered = await admin.ask_any(request, IncrementalAlterConfigsResponse)
             if altered is not None and not altered.responses[0].error_code:
                 break

@@ -12,9 +12,10 @@ from client.addresses import Address, parse_addresses
 from client.client import Client
 from client.groups import commit, committed
 from client.membership import JoinOptions, Membership
-from client.offsets import LATEST, list_offsets
+from client.offsets import list_offsets
 from client.share_consumer import Acknowledgement
 from client.topics import topic_names
+from protocol.constants import LATEST
 from protocol.ids import TopicPartition
 from tests.support.kafka_commands import Commands
 from tests.support.metrics_page import samples_of, scrape

@@ -13,7 +13,7 @@ from confluent_kafka import Consumer, KafkaException, Producer
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
-from broker.metadata.image import ResourceType
+from broker.metadata.image import ConfigResourceType
 from broker.web.metrics.aliases import USUAL, metric_aliases
 from broker.web.metrics.table import METRICS
 from client.addresses import Address
@@ -241,7 +241,7 @@ def test_clients_push_metrics_once_there_is_a_subscription(tmp_path: Path) -> No
     with running_node(tmp_path / "node") as node:
         settings = {"metrics": "org.apache.kafka.producer.", "interval.ms": "200", "match": "client_id=push.*"}
         with client_of(node) as client:
-            alter_configs(client, Resource(ResourceType.CLIENT_METRICS, "producers"), settings)
+            alter_configs(client, Resource(ConfigResourceType.CLIENT_METRICS, "producers"), settings)
         producer = Producer({"bootstrap.servers": node.bootstrap, "client.id": 'pusher "1"'})
         deadline = Deadline()
         pushed: list[PageSample] = []

@@ -10,10 +10,11 @@ from confluent_kafka import Producer
 
 from client.client import CONTROLLER, Client
 from client.groups import commit
-from client.offsets import LATEST, leaders, list_offsets, offsets_from
+from client.offsets import leaders, list_offsets, offsets_from
 from client.schemas.registry import PROTOBUF, Definition, Registry
 from client.schemas.serde import Serde, Target
 from client.topics import NewTopic, create_topic
+from protocol.constants import LATEST
 from protocol.ids import TopicPartition
 from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 from tests.support.waiting import DEADLINE_S, wait_until

@@ -18,9 +18,10 @@ from playwright.sync_api import expect
 from client.addresses import parse_addresses
 from client.client import Client
 from client.groups import commit, committed
-from client.offsets import LATEST, leaders, offsets_at
+from client.offsets import leaders, offsets_at
 from client.records import delete_records
 from client.topics import NewTopic, add_partitions
+from protocol.constants import LATEST
 from protocol.ids import TopicPartition
 from tests.features.console import shop
 from tests.features.console.browser import PHONE, faults, log_in, serving, tab, visit

@@ -10,7 +10,7 @@ from confluent_kafka import Consumer, Producer
 
 from client.acls import EVERYTHING, describe_acls
 from client.groups import commit, committed
-from client.offsets import EARLIEST, LATEST, list_offsets
+from client.offsets import list_offsets
 from client.produce import write_record
 from client.producer import NewRecord
 from client.quotas import describe_quotas
@@ -18,6 +18,7 @@ from client.topics import NewTopic, describe_topics, topic_names
 from gateway.console.changes.table import CHANGES
 from gateway.console.views.records import record_at
 from protocol.acls import Operation
+from protocol.constants import EARLIEST, LATEST
 from protocol.ids import TopicPartition
 from protocol.records.record import Header, Record
 from tests.features.console import shop

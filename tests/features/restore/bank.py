@@ -17,10 +17,11 @@ from client.addresses import parse_addresses
 from client.client import Client
 from client.errors import ClientError
 from client.groups import committed
-from client.offsets import LATEST, leaders, offsets_at
+from client.offsets import leaders, offsets_at
 from client.share_consumer import Acknowledgement, ShareConsumer
 from client.share_groups import start_offsets
 from client.topics import NewTopic, create_topic
+from protocol.constants import LATEST
 from protocol.records.batch import iter_batches
 from tests.support.librdkafka import group_consumer, producer, read_topics
 from tests.support.queues import new_queue

@@ -15,12 +15,12 @@ from client.addresses import Address
 from client.client import Client
 from client.connection import Connection
 from client.errors import ThrottledError, UnreachableError
-from client.offsets import EARLIEST, LATEST
 from client.range_reader import Missing, RangeReader
 from client.reader import FetchConfig, Reader
 from commands.clusters.main import main
 from commands.kafka.main import main as kafka_main
 from gateway.http.clients import AGE_S, ClientPool
+from protocol.constants import EARLIEST, LATEST
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 from protocol.messages.fetch import FetchRequest, FetchResponse

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from broker.metadata.partitions import NO_LEADER
+from protocol.constants import NO_LEADER
 from tests.support.requests_in_memory import read_all
 from tests.support.virtual_cluster import CLUSTER_ID, DATA, VirtualCluster
 from tests.unit.restore.backups import BackupBuilder, restore_node

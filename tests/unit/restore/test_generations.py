@@ -5,9 +5,9 @@ import copy
 
 import pytest
 
-from broker.metadata.partitions import NO_LEADER
 from broker.network.generations import ORIGINAL, UNKNOWN, OtherGenerationError, check_generation
 from broker.node.formatting import FormatOptions, format_directories
+from protocol.constants import NO_LEADER
 from protocol.errors import ErrorCode
 from protocol.messages.delete_records import DeleteRecordsRequest, DeleteRecordsResponse
 from protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse

@@ -1,6 +1,6 @@
 """The warning of a restore from a point that lacks the nodes' settings."""
 
-from broker.metadata.image import ResourceType
+from broker.metadata.image import ConfigResourceType
 from config.properties import load_node_config
 from restore.unknown_settings import describe_retention_risk
 from tests.support.controller import config_record, image_of, topic_records
@@ -8,9 +8,9 @@ from tests.support.controller import config_record, image_of, topic_records
 TOPICS = [
     *topic_records("plain", 1, []),
     *topic_records("own", 2, []),
-    config_record(ResourceType.TOPIC, "own", "retention.ms", "5"),
+    config_record(ConfigResourceType.TOPIC, "own", "retention.ms", "5"),
     *topic_records("table", 3, []),
-    config_record(ResourceType.TOPIC, "table", "cleanup.policy", "compact"),
+    config_record(ConfigResourceType.TOPIC, "table", "cleanup.policy", "compact"),
 ]
 
 
@@ -24,5 +24,5 @@ def test_it_names_the_topics_that_follow_the_nodes_file():
 
 def test_there_is_none_if_the_file_deletes_nothing():
     assert describe(TOPICS, "log.retention.hours=-1") is None
-    assert describe([*TOPICS, config_record(ResourceType.BROKER, "", "log.retention.ms", "5")]) is None
-    assert describe([*TOPICS, config_record(ResourceType.BROKER, "", "barnabas.read.only", "true")]) is None
+    assert describe([*TOPICS, config_record(ConfigResourceType.BROKER, "", "log.retention.ms", "5")]) is None
+    assert describe([*TOPICS, config_record(ConfigResourceType.BROKER, "", "barnabas.read.only", "true")]) is None

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from broker.metadata.image import NO_PRODUCER_ID
+from protocol.records.batch import NO_PRODUCER_ID
 from zookeeper.migration.errors import MigrationError
 from zookeeper.migration.tree import Tree
 from zookeeper.migration.znodes.content import integer, read_object, text, unreadable, write_object

@@ -21,7 +21,7 @@ from base64 import b64decode, b64encode
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Final
 
-from broker.metadata.image import ConfigResource, ResourceType
+from broker.metadata.image import ConfigResource, ConfigResourceType
 from config.broker_changes import find_broker_key
 from config.keys import TOPIC_KEYS
 from zookeeper.migration.errors import MigrationError
@@ -60,7 +60,7 @@ def read_configs(tree: Tree, brokers: Collection[int], secrets: Secrets) -> dict
     """
     found = {}
     for name in tree.children(TOPIC_CONFIGS):
-        found[ConfigResource(ResourceType.TOPIC, name)] = read_config(tree, f"{TOPIC_CONFIGS}/{name}")
+        found[ConfigResource(ConfigResourceType.TOPIC, name)] = read_config(tree, f"{TOPIC_CONFIGS}/{name}")
     for name in tree.children(BROKER_CONFIGS):
         if not _is_of(name, brokers):
             continue
@@ -68,7 +68,7 @@ def read_configs(tree: Tree, brokers: Collection[int], secrets: Secrets) -> dict
         config = read_config(tree, path)
         for key in filter(_is_password, config):
             config[key] = _decrypt_setting(path, key, config[key], secrets.get(name))
-        found[ConfigResource(ResourceType.BROKER, "" if name == DEFAULT else name)] = config
+        found[ConfigResource(ConfigResourceType.BROKER, "" if name == DEFAULT else name)] = config
     return {resource: config for resource, config in found.items() if config}
 
 
@@ -130,7 +130,7 @@ def config_nodes(
         yield path, write_config(config)
 
 
-_ROOTS: Final = {ResourceType.TOPIC: TOPIC_CONFIGS, ResourceType.BROKER: BROKER_CONFIGS}
+_ROOTS: Final = {ConfigResourceType.TOPIC: TOPIC_CONFIGS, ConfigResourceType.BROKER: BROKER_CONFIGS}
 
 
 def _path_of(resource: ConfigResource) -> str:

@@ -19,7 +19,8 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from broker.metadata.image import TopicImage
-from broker.metadata.partitions import NO_LEADER, RECOVERED, RECOVERING, PartitionRegistration, without
+from broker.metadata.partitions import RECOVERED, RECOVERING, PartitionRegistration, without
+from protocol.constants import NO_LEADER
 from protocol.ids import TopicPartition, Uuid, derived_id, uuid_from_string, uuid_to_string
 from zookeeper.migration.tree import Tree
 from zookeeper.migration.znodes.content import integer, integers, read_object, text, unreadable, write_object

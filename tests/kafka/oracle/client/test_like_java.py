@@ -12,9 +12,10 @@ from client.consumer.consumer import Consumer, ConsumerSettings
 from client.consumer.fetch_buffer import MemoryBudget
 from client.errors import ClientError
 from client.groups import commit, committed
-from client.offsets import LATEST, offsets_at
+from client.offsets import offsets_at
 from client.producer import NewRecord, Producer
 from client.settings import settings_of
+from protocol.constants import LATEST
 from protocol.ids import TopicPartition
 from tests.support.apache_kafka import ApacheKafka
 from tests.support.certificates import Authority

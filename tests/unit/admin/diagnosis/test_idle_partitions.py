@@ -16,8 +16,8 @@ from admin.diagnosis.log_dirs import collect_log_dirs
 from admin.diagnosis.snapshot import Partition, Snapshot, Topic
 from admin.watch.checks import evaluate_snapshot
 from client.addresses import Address
-from client.offsets import READ_COMMITTED
 from client.settings import Settings
+from protocol.constants import READ_COMMITTED
 from protocol.errors import ErrorCode
 from protocol.ids import ZERO_UUID
 from protocol.messages.describe_log_dirs import DescribeLogDirsResponse

@@ -11,7 +11,7 @@ from broker.controller.brokers import RegistrationContext, next_control_state, r
 from broker.controller.heartbeats import BrokerControlState, BrokerHeartbeats, BrokerIncarnation
 from broker.controller.view import ControllerView
 from broker.environment.time_slicing import run_to_completion
-from broker.metadata.partitions import NO_LEADER
+from protocol.constants import NO_LEADER
 from protocol.errors import ApiError, ErrorCode
 from protocol.features import METADATA_VERSION
 from protocol.ids import Uuid

@@ -3,14 +3,14 @@ from __future__ import annotations
 import pytest
 
 from broker.controller.config_rules import NodeConfigRules
-from broker.metadata.image import ConfigResource, ResourceType
+from broker.metadata.image import ConfigResource, ConfigResourceType
 from config.properties import load_node_config
 from protocol.errors import ApiError, ErrorCode
 
-TOPIC = ConfigResource(ResourceType.TOPIC, "orders")
-BROKER = ConfigResource(ResourceType.BROKER, "1")
-ALL_BROKERS = ConfigResource(ResourceType.BROKER, "")
-GROUP = ConfigResource(ResourceType.GROUP, "shop")
+TOPIC = ConfigResource(ConfigResourceType.TOPIC, "orders")
+BROKER = ConfigResource(ConfigResourceType.BROKER, "1")
+ALL_BROKERS = ConfigResource(ConfigResourceType.BROKER, "")
+GROUP = ConfigResource(ConfigResourceType.GROUP, "shop")
 
 
 @pytest.fixture
@@ -38,11 +38,11 @@ def test_valid_settings_pass(rules: NodeConfigRules, resource: ConfigResource, c
         (TOPIC, {"retention.ms": "soon"}, ErrorCode.INVALID_CONFIG),
         (BROKER, {"num.partitions": "5"}, ErrorCode.INVALID_CONFIG),
         (ALL_BROKERS, {"cordoned.log.dirs": "*"}, ErrorCode.INVALID_CONFIG),
-        (ConfigResource(ResourceType.BROKER, "one"), {}, ErrorCode.INVALID_REQUEST),
-        (ConfigResource(ResourceType.GROUP, ""), {}, ErrorCode.INVALID_REQUEST),
-        (ConfigResource(ResourceType.CLIENT_METRICS, ""), {}, ErrorCode.INVALID_REQUEST),
-        (ConfigResource(ResourceType.CLIENT_METRICS, "all"), {"interval.ms": "1"}, ErrorCode.INVALID_REQUEST),
-        (ConfigResource(ResourceType.CLIENT_METRICS, "all"), {"match": "a"}, ErrorCode.INVALID_CONFIG),
+        (ConfigResource(ConfigResourceType.BROKER, "one"), {}, ErrorCode.INVALID_REQUEST),
+        (ConfigResource(ConfigResourceType.GROUP, ""), {}, ErrorCode.INVALID_REQUEST),
+        (ConfigResource(ConfigResourceType.CLIENT_METRICS, ""), {}, ErrorCode.INVALID_REQUEST),
+        (ConfigResource(ConfigResourceType.CLIENT_METRICS, "all"), {"interval.ms": "1"}, ErrorCode.INVALID_REQUEST),
+        (ConfigResource(ConfigResourceType.CLIENT_METRICS, "all"), {"match": "a"}, ErrorCode.INVALID_CONFIG),
         (ConfigResource(1, "x"), {}, ErrorCode.INVALID_REQUEST),
     ],
 )
@@ -55,11 +55,11 @@ def test_invalid_settings_have_an_error_code(
 
 
 def test_lists_and_defaults(rules: NodeConfigRules) -> None:
-    assert rules.is_list(ResourceType.TOPIC, "cleanup.policy")
-    assert not rules.is_list(ResourceType.TOPIC, "retention.ms")
-    assert not rules.is_list(ResourceType.TOPIC, "unknown")
-    assert rules.default_value(ResourceType.TOPIC, "cleanup.policy") == "delete"
-    assert rules.default_value(ResourceType.BROKER, "log.retention.ms") is None
+    assert rules.is_list(ConfigResourceType.TOPIC, "cleanup.policy")
+    assert not rules.is_list(ConfigResourceType.TOPIC, "retention.ms")
+    assert not rules.is_list(ConfigResourceType.TOPIC, "unknown")
+    assert rules.default_value(ConfigResourceType.TOPIC, "cleanup.policy") == "delete"
+    assert rules.default_value(ConfigResourceType.BROKER, "log.retention.ms") is None
 
 
 def test_the_effective_value(rules: NodeConfigRules) -> None:

@@ -7,7 +7,7 @@ import pytest
 from broker.controller.configs import ConfigOperation, alter_configs, incremental_alter_configs
 from broker.controller.view import ControllerView
 from broker.environment.time_slicing import run_to_completion
-from broker.metadata.image import ResourceType
+from broker.metadata.image import ConfigResourceType
 from protocol.errors import ErrorCode
 from protocol.metadata.configs import ConfigRecord
 from tests.support.config_requests import Resource, alteration, altering, replacing
@@ -20,7 +20,7 @@ from tests.support.controller import (
     view_of,
 )
 
-TOPIC, BROKER = ResourceType.TOPIC, ResourceType.BROKER
+TOPIC, BROKER = ConfigResourceType.TOPIC, ConfigResourceType.BROKER
 SET, DELETE, APPEND, SUBTRACT = ConfigOperation
 
 BASE = [
@@ -111,7 +111,7 @@ def test_validate_only_writes_nothing() -> None:
         (alteration(BROKER, "1", ("log.retention.ms", SET, "soon")), ErrorCode.INVALID_REQUEST),
         (alteration(BROKER, "9", ("log.retention.ms", SET, "5")), ErrorCode.BROKER_ID_NOT_REGISTERED),
         (alteration(BROKER, "x", ("log.retention.ms", SET, "5")), ErrorCode.INVALID_REQUEST),
-        (alteration(ResourceType.BROKER_LOGGER, "1", ("root", SET, "INFO")), ErrorCode.INVALID_REQUEST),
+        (alteration(ConfigResourceType.BROKER_LOGGER, "1", ("root", SET, "INFO")), ErrorCode.INVALID_REQUEST),
         (alteration(99, "1", ("k", SET, "v")), ErrorCode.UNSUPPORTED_VERSION),
     ],
 )

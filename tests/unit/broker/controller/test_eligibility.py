@@ -13,8 +13,8 @@ from broker.controller import eligibility
 from broker.controller.brokers import fencing_records, unfencing_records
 from broker.controller.configs import ConfigOperation, incremental_alter_configs
 from broker.environment.time_slicing import run_to_completion
-from broker.metadata.image import ResourceType
-from broker.metadata.partitions import NO_LEADER
+from broker.metadata.image import ConfigResourceType
+from protocol.constants import NO_LEADER
 from protocol.metadata.configs import ConfigRecord
 from tests.support.config_requests import alteration, altering
 from tests.support.controller import (
@@ -34,7 +34,7 @@ MIN_ISR = "min.insync.replicas"
 def view_with(*partitions, min_isr=2, fenced=()):
     return view_of(
         level_record("eligible.leader.replicas.version", 1),
-        config_record(ResourceType.BROKER, "", MIN_ISR, str(min_isr)),
+        config_record(ConfigResourceType.BROKER, "", MIN_ISR, str(min_isr)),
         *cluster(1, 2, 3),
         *(broker_record(each, fenced=True) for each in fenced),
         *topic_records("t", 1, partitions),
@@ -45,12 +45,12 @@ def partitions_of(view):
     return list(view.image.topics.by_name["t"].partitions.values())
 
 
-def set_min_isr(view, value, resource=(ResourceType.BROKER, "")):
+def set_min_isr(view, value, resource=(ConfigResourceType.BROKER, "")):
     request = altering(alteration(*resource, (MIN_ISR, ConfigOperation.SET, str(value))))
     return run_to_completion(incremental_alter_configs(view, request))
 
 
-@pytest.mark.parametrize("resource", [(ResourceType.BROKER, ""), (ResourceType.TOPIC, "t")])
+@pytest.mark.parametrize("resource", [(ConfigResourceType.BROKER, ""), (ConfigResourceType.TOPIC, "t")])
 @pytest.mark.parametrize(("value", "elrs"), [(1, [(), (1, 2)]), (2, [(2,), (1, 2)]), (3, [(2,), (1, 2)])])
 def test_a_new_minimum_empties_the_elr_only_where_the_leader_can_acknowledge(resource, value, elrs):
     view = view_with(

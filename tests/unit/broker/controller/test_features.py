@@ -9,7 +9,7 @@ import pytest
 from broker.controller.features import FeatureContext, UpgradeType, update_features
 from broker.controller.producer_ids import allocate_producer_ids
 from broker.controller.view import ControllerResult, ControllerSettings, ControllerView
-from broker.metadata.image import ResourceType
+from broker.metadata.image import ConfigResourceType
 from config.zookeeper import COMPATIBLE_RELEASE
 from protocol.errors import ApiError, ErrorCode
 from protocol.features import (
@@ -68,7 +68,7 @@ def test_features_go_up_and_down() -> None:
 
 def test_features_stay_low_as_long_as_a_cluster_may_go_back_to_zookeeper() -> None:
     view = view_of(
-        config_record(ResourceType.BROKER, "", COMPATIBLE_RELEASE, "3.6"), level_record(METADATA_VERSION, 29)
+        config_record(ConfigResourceType.BROKER, "", COMPATIBLE_RELEASE, "3.6"), level_record(METADATA_VERSION, 29)
     )
     refused = update(view, ("transaction.version", 2, UP)).response.response
     assert refused.error_code == ErrorCode.INVALID_UPDATE_VERSION and "--finalize" in refused.error_message

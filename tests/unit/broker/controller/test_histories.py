@@ -21,7 +21,7 @@ from broker.controller.reassignment import alter_partition_reassignments
 from broker.controller.topics import create_partitions, create_topics, delete_topics
 from broker.controller.view import ControllerSettings, ControllerView
 from broker.environment.time_slicing import run_to_completion
-from broker.metadata.image import EMPTY_IMAGE, MetadataImage, ResourceType
+from broker.metadata.image import EMPTY_IMAGE, ConfigResourceType, MetadataImage
 from broker.metadata.image_records import VersionedRecord, image_records
 from broker.metadata.partitions import RECOVERED
 from protocol.ids import Uuid
@@ -145,7 +145,7 @@ class Histories(RuleBasedStateMachine):
     def allow_unclean_elections(self, name: str, enabled: bool) -> None:
         if name in self.image.topics.by_name:
             value = "true" if enabled else None
-            self.write([config_record(ResourceType.TOPIC, name, UNCLEAN_ELECTION, value)])
+            self.write([config_record(ConfigResourceType.TOPIC, name, UNCLEAN_ELECTION, value)])
 
     @rule(name=NAMES, index=st.integers(0, 4), isr=st.sets(BROKERS, min_size=1))
     def alter_isr(self, name: str, index: int, isr: set[int]) -> None:

@@ -13,7 +13,8 @@ from broker.controller.reassignment import alter_partition_reassignments, list_p
 from broker.controller.view import ControllerView
 from broker.environment.time_slicing import run_to_completion
 from broker.metadata.image_records import VersionedRecord
-from broker.metadata.partitions import NO_LEADER, RECOVERING
+from broker.metadata.partitions import RECOVERING
+from protocol.constants import NO_LEADER
 from protocol.errors import ApiError, ErrorCode
 from protocol.features import METADATA_VERSION
 from protocol.ids import Uuid

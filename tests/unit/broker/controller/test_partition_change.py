@@ -9,8 +9,9 @@ import pytest
 from broker.controller.partition_change import ElectionType, PartitionChange, Reassignment, ReassignmentRevert
 from broker.controller.view import ControllerView
 from broker.metadata.image_records import VersionedRecord
-from broker.metadata.partitions import NO_LEADER, NO_LEADER_CHANGE, RECOVERED, RECOVERING, PartitionRegistration
+from broker.metadata.partitions import NO_LEADER_CHANGE, RECOVERED, RECOVERING, PartitionRegistration
 from broker.metadata.registrations import LOST_DIRECTORY
+from protocol.constants import NO_LEADER
 from protocol.errors import ApiError
 from protocol.features import METADATA_VERSION
 from protocol.metadata.topics import PartitionChangeRecord, PartitionRecord

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import pytest
 
 from broker.controller.reassignment import ended_throttles
-from broker.metadata.image import MetadataImage, ResourceType
+from broker.metadata.image import ConfigResourceType, MetadataImage
 from broker.metadata.image_records import VersionedRecord
 from protocol.metadata.configs import ConfigRecord
 from protocol.metadata.topics import PartitionChangeRecord, RemoveTopicRecord
@@ -21,8 +21,8 @@ def setting(kind: int, name: str, key: str, value: str) -> VersionedRecord:
 
 def throttled(topic: str, leaders: str, followers: str) -> list[VersionedRecord]:
     return [
-        setting(ResourceType.TOPIC, topic, LEADER_REPLICAS, leaders),
-        setting(ResourceType.TOPIC, topic, FOLLOWER_REPLICAS, followers),
+        setting(ConfigResourceType.TOPIC, topic, LEADER_REPLICAS, leaders),
+        setting(ConfigResourceType.TOPIC, topic, FOLLOWER_REPLICAS, followers),
     ]
 
 
@@ -32,7 +32,7 @@ def moving(*lists: VersionedRecord) -> MetadataImage:
         *cluster(1, 2, 3, 4),
         *topic_records("a", 1, [partition_record([3, 1], isr=[1], adding=[3], removing=[1]) for _ in range(2)]),
         *topic_records("b", 2, [partition_record([3, 2], isr=[2], adding=[3], removing=[2])]),
-        *(setting(ResourceType.BROKER, str(broker), key, "1000") for broker in (1, 2, 3, 4) for key in RATES),
+        *(setting(ConfigResourceType.BROKER, str(broker), key, "1000") for broker in (1, 2, 3, 4) for key in RATES),
         *lists,
     )
 

@@ -10,7 +10,7 @@ import pytest
 from broker.controller.topics import create_partitions, create_topics, delete_topics
 from broker.controller.view import ControllerSettings, ControllerView
 from broker.environment.time_slicing import run_to_completion
-from broker.metadata.image import ResourceType
+from broker.metadata.image import ConfigResourceType
 from broker.metadata.registrations import UNASSIGNED_DIRECTORY
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import ZERO_UUID
@@ -61,7 +61,9 @@ def test_a_topic_becomes_its_records_in_kafkas_order() -> None:
     records, response = create(view_of(*cluster(1)), topic)
     topic_record, config, *partitions = records
     assert isinstance(topic_record, TopicRecord) and topic_record.name == "t"
-    assert config == ConfigRecord(resource_type=ResourceType.TOPIC, resource_name="t", name="retention.ms", value="5")
+    assert config == ConfigRecord(
+        resource_type=ConfigResourceType.TOPIC, resource_name="t", name="retention.ms", value="5"
+    )
     assert [type(record) for record in partitions] == [PartitionRecord] * 2
     first = partitions[0]
     assert isinstance(first, PartitionRecord)
@@ -376,7 +378,7 @@ def test_an_addition_named_twice_is_refused() -> None:
 
 
 def test_the_cluster_default_shows_in_the_effective_configuration() -> None:
-    view = view_of(*cluster(1), config_record(ResourceType.BROKER, "", "log.retention.ms", "77"))
+    view = view_of(*cluster(1), config_record(ConfigResourceType.BROKER, "", "log.retention.ms", "77"))
     _, response = create(view, Topic(name="t", **NAMED))
     assert response.topics[0].configs is not None
     entry = next(entry for entry in response.topics[0].configs if entry.name == "retention.ms")
@@ -389,7 +391,7 @@ ONE_STOPPING = [*THREE[:2], broker_record(3, in_controlled_shutdown=True)]
 
 
 def with_minimum(brokers):
-    minimum = config_record(ResourceType.BROKER, "", "barnabas.topic.min.replicas", "3")
+    minimum = config_record(ConfigResourceType.BROKER, "", "barnabas.topic.min.replicas", "3")
     return view_of(*cluster(), *brokers, minimum)
 
 

@@ -9,9 +9,9 @@ import pytest
 from hypothesis import given, settings
 
 from broker.metadata.delta import MetadataDelta
-from broker.metadata.image import EMPTY_IMAGE, ConfigResource, MetadataImage, MetadataProvenance, ResourceType
+from broker.metadata.image import EMPTY_IMAGE, ConfigResource, ConfigResourceType, MetadataImage, MetadataProvenance
 from broker.metadata.image_records import VersionedRecord, image_records
-from broker.metadata.partitions import NO_LEADER
+from protocol.constants import NO_LEADER
 from protocol.features import METADATA_VERSION
 from protocol.ids import TopicIdPartition, TopicPartition
 from protocol.metadata import RECORDS
@@ -131,7 +131,8 @@ def test_leader_epochs_grow_with_the_leader_and_partition_epochs_with_everything
 
 def test_removing_a_topic_removes_its_configuration() -> None:
     image = image_of(
-        *topic_records("t", 1, [partition_record([1])]), config_record(ResourceType.TOPIC, "t", "retention.ms", "1")
+        *topic_records("t", 1, [partition_record([1])]),
+        config_record(ConfigResourceType.TOPIC, "t", "retention.ms", "1"),
     )
     assert image.configs.of_topic("t") == {"retention.ms": "1"}
     image = replayed(image, [(RemoveTopicRecord(topic_id=uuid(1)), 0)])
@@ -250,6 +251,6 @@ def test_an_empty_directory_list_in_a_registration_change_changes_nothing() -> N
 def test_unknown_configuration_is_dropped_at_replay() -> None:
     delta = MetadataDelta(EMPTY_IMAGE, lambda resource_type, name: name != "old.key")
     for name in ("old.key", "new.key"):
-        delta.replay(config_record(ResourceType.TOPIC, "t", name, "1")[0])
+        delta.replay(config_record(ConfigResourceType.TOPIC, "t", name, "1")[0])
     configs = delta.apply(PROVENANCE).configs
-    assert configs.resources == {ConfigResource(ResourceType.TOPIC, "t"): {"new.key": "1"}}
+    assert configs.resources == {ConfigResource(ConfigResourceType.TOPIC, "t"): {"new.key": "1"}}

@@ -9,7 +9,7 @@ import pytest
 
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.dynamic_config import DynamicConfig
-from broker.metadata.image import EMPTY_IMAGE, MetadataImage, ResourceType
+from broker.metadata.image import EMPTY_IMAGE, ConfigResourceType, MetadataImage
 from broker.metadata.publishers import LoaderManifest
 from broker.replication.topic_settings import topic_settings
 from config.definition import ConfigError
@@ -26,7 +26,7 @@ class Bench:
         self.dynamic.add_listener(self.told.append)
         self.image: MetadataImage = EMPTY_IMAGE
 
-    def publish(self, name: str, settings: Mapping[str, str | None], kind: int = ResourceType.BROKER) -> None:
+    def publish(self, name: str, settings: Mapping[str, str | None], kind: int = ConfigResourceType.BROKER) -> None:
         delta = MetadataDelta(self.image)
         for key, value in settings.items():
             delta.replay(ConfigRecord(resource_type=kind, resource_name=name, name=key, value=value))
@@ -50,7 +50,7 @@ def test_changes_for_this_broker_are_applied_and_announced() -> None:
 def test_changes_for_other_brokers_are_not_announced() -> None:
     bench = Bench()
     bench.publish("2", {"max.connections": "9"})
-    bench.publish("t", {"retention.ms": "9"}, ResourceType.TOPIC)
+    bench.publish("t", {"retention.ms": "9"}, ConfigResourceType.TOPIC)
     assert bench.told == []
 
 
@@ -162,18 +162,18 @@ def test_an_unusable_retention_is_never_replaced_by_a_default(cluster, own, rete
 @pytest.mark.ignored_settings
 def test_an_unreadable_value_of_a_topic_keeps_its_records(name, attribute, value) -> None:
     bench = Bench("log.retention.bytes=1000")
-    bench.publish("orders", {name: "of a later release"}, ResourceType.TOPIC)
+    bench.publish("orders", {name: "of a later release"}, ConfigResourceType.TOPIC)
     config = topic_settings(bench.dynamic.layers, bench.image.configs.of_topic("orders")).log_config
     assert getattr(config, attribute) == value
     assert bench.reported() == [f"topic orders {name}"]
-    bench.publish("orders", {name: None}, ResourceType.TOPIC)
+    bench.publish("orders", {name: None}, ConfigResourceType.TOPIC)
     assert bench.reported() == []
 
 
 def test_a_setting_of_a_group_beyond_narrowed_bounds_is_named(caplog: pytest.LogCaptureFixture) -> None:
     bench = Bench("group.consumer.max.session.timeout.ms=50000")
     settings = {"consumer.heartbeat.interval.ms": "6000", "share.isolation.level": "read_committed"}
-    bench.publish("g", {"consumer.session.timeout.ms": "55000", **settings}, ResourceType.GROUP)
+    bench.publish("g", {"consumer.session.timeout.ms": "55000", **settings}, ConfigResourceType.GROUP)
     assert caplog.messages == [
         "group g: consumer.session.timeout.ms=55000 is beyond this node's bounds, so 50000 applies"
     ]

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 import pytest
 
 from broker.metadata.delta import MetadataDelta
-from broker.metadata.image import EMPTY_IMAGE, MetadataImage, ResourceType
+from broker.metadata.image import EMPTY_IMAGE, ConfigResourceType, MetadataImage
 from broker.metadata.publishers import LoaderManifest
 from broker.node.metadata_change_logger import MetadataChangeLogger
 from protocol.metadata.configs import ConfigRecord
@@ -50,16 +50,16 @@ def config(kind: int, name: str, key: str, value: str | None) -> ConfigRecord:
 
 
 def policy(name: str, value: str) -> ConfigRecord:
-    return config(ResourceType.TOPIC, name, "cleanup.policy", value)
+    return config(ConfigResourceType.TOPIC, name, "cleanup.policy", value)
 
 
 def test_settings_that_are_kept_for_apache_kafka(caplog: pytest.LogCaptureFixture) -> None:
     settings = [
-        config(ResourceType.TOPIC, "a", "preallocate", "true"),
-        config(ResourceType.TOPIC, "b", "preallocate", "false"),
-        config(ResourceType.TOPIC, "b", "retention.ms", "5"),
-        config(ResourceType.GROUP, "g", "share.delivery.count.limit", "9"),
-        config(ResourceType.GROUP, "g", "streams.assignor.name", "sticky"),
+        config(ConfigResourceType.TOPIC, "a", "preallocate", "true"),
+        config(ConfigResourceType.TOPIC, "b", "preallocate", "false"),
+        config(ConfigResourceType.TOPIC, "b", "retention.ms", "5"),
+        config(ConfigResourceType.GROUP, "g", "share.delivery.count.limit", "9"),
+        config(ConfigResourceType.GROUP, "g", "streams.assignor.name", "sticky"),
     ]
     assert Teller(caplog, [*topic(1, "a"), *topic(2, "b"), *settings]).first == [
         "preallocate is set, but without effect, for topic a",
@@ -92,14 +92,14 @@ def test_many_at_once_get_one_line(caplog: pytest.LogCaptureFixture) -> None:
 def test_configurations_are_logged_without_secrets(caplog: pytest.LogCaptureFixture) -> None:
     teller = Teller(caplog)
     assert teller.tell(
-        config(ResourceType.BROKER, "1", "ssl.key.password", "abc"),
-        config(ResourceType.BROKER, "1", "unheard.of", "def"),
-        config(ResourceType.BROKER, "", "num.io.threads", "9"),
+        config(ConfigResourceType.BROKER, "1", "ssl.key.password", "abc"),
+        config(ConfigResourceType.BROKER, "1", "unheard.of", "def"),
+        config(ConfigResourceType.BROKER, "", "num.io.threads", "9"),
     ) == [
         "configuration of broker 1 changed: ssl.key.password (hidden), unheard.of (hidden)",
         "configuration of all brokers changed: num.io.threads=9",
     ]
-    assert teller.tell(config(ResourceType.BROKER, "", "num.io.threads", None)) == [
+    assert teller.tell(config(ConfigResourceType.BROKER, "", "num.io.threads", None)) == [
         "configuration of all brokers changed: num.io.threads removed"
     ]
 
@@ -107,8 +107,8 @@ def test_configurations_are_logged_without_secrets(caplog: pytest.LogCaptureFixt
 def test_every_kind_of_change_is_logged(caplog: pytest.LogCaptureFixture) -> None:
     teller = Teller(caplog)
     assert teller.tell(
-        config(ResourceType.BROKER, "", "leader.replication.throttled.rate", "9"),
-        config(ResourceType.CLIENT_METRICS, "m", "interval.ms", "1000"),
+        config(ConfigResourceType.BROKER, "", "leader.replication.throttled.rate", "9"),
+        config(ConfigResourceType.CLIENT_METRICS, "m", "interval.ms", "1000"),
     ) == [
         "configuration of all brokers changed: leader.replication.throttled.rate=9",
         "configuration of client metrics m changed: interval.ms=1000",

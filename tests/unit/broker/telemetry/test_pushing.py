@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from broker.metadata.image import ResourceType
+from broker.metadata.image import ConfigResourceType
 from protocol.errors import ErrorCode
 from protocol.ids import ZERO_UUID
 from protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
@@ -40,7 +40,7 @@ async def test_librdkafka_gets_an_id_with_the_first_subscription(
         asked = GetTelemetrySubscriptionsRequest(client_instance_id=ZERO_UUID)
         answer = await client.ask(asked, 0, GetTelemetrySubscriptionsResponse)
         assert (answer.client_instance_id != ZERO_UUID) == has_id == bool(len(node.telemetry.subscriptions))
-        kind = ResourceType.CLIENT_METRICS
+        kind = ConfigResourceType.CLIENT_METRICS
         await node.publish(ConfigRecord(resource_type=kind, resource_name="all", name="metrics", value="*"))
         answer = await client.ask(asked, 0, GetTelemetrySubscriptionsResponse)
         assert answer.client_instance_id != ZERO_UUID and answer.requested_metrics == ["*"]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from broker.metadata.delta import MetadataDelta
-from broker.metadata.image import EMPTY_IMAGE, MetadataImage, MetadataProvenance, ResourceType
+from broker.metadata.image import EMPTY_IMAGE, ConfigResourceType, MetadataImage, MetadataProvenance
 from broker.metadata.publishers import LoaderManifest
 from broker.telemetry import subscriptions as module
 from broker.telemetry.subscriptions import ClientSubscription, PushRequest, Subscriptions
@@ -30,7 +30,7 @@ class Cluster:
         for key, value in settings.items():
             delta.replay(
                 ConfigRecord(
-                    resource_type=ResourceType.CLIENT_METRICS,
+                    resource_type=ConfigResourceType.CLIENT_METRICS,
                     resource_name=name,
                     name=key.replace("_", "."),
                     value=value,

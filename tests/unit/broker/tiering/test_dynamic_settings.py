@@ -4,14 +4,14 @@ import asyncio
 
 import pytest
 
-from broker.metadata.image import ResourceType
+from broker.metadata.image import ConfigResourceType
 from tests.faults.simulation.object_store import StoreFaults
 from tests.unit.broker.tiering.test_tiered_topics import SEGMENT_BYTES, on_cluster
 from tests.unit.broker.tiering.tiered_cluster import TieredCluster, values
 
 
 async def change(cluster, settings):
-    assert await cluster.configure(settings, ResourceType.BROKER, "") == 0
+    assert await cluster.configure(settings, ConfigResourceType.BROKER, "") == 0
     await asyncio.sleep(1)
 
 

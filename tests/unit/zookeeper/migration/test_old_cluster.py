@@ -13,15 +13,14 @@ from broker.metadata.image import (
     EMPTY_IMAGE,
     Acl,
     ConfigResource,
+    ConfigResourceType,
     MetadataImage,
     MetadataProvenance,
-    ResourceType,
 )
 from broker.metadata.image_records import image_records
-from broker.metadata.partitions import NO_LEADER
 from config.zookeeper import COMPATIBLE_RELEASE
-from protocol.acls import Operation, PatternType, Permission
-from protocol.acls import ResourceType as Kind
+from protocol.acls import Operation, PatternType, Permission, ResourceType
+from protocol.constants import NO_LEADER
 from protocol.sasl.scram import SCRAM_SHA_512, keys_of, salted_password
 from tests.unit.zookeeper.migration.trees import VERSIONS, changed, old_broker, recorded, with_nodes
 from zookeeper.migration.errors import MigrationError
@@ -62,7 +61,7 @@ def test_all_user_settings_are_migrated(tree: Tree) -> None:
     } == topics.keys()
     assert all(each.leader == NO_LEADER and each.isr for _, _, each in image.topics.partitions())
     assert image.configs.of_topic("compacted") == {"cleanup.policy": "compact", "segment.bytes": "1048576"}
-    of_broker = image.configs.of(ConfigResource(ResourceType.BROKER, "2"))
+    of_broker = image.configs.of(ConfigResource(ConfigResourceType.BROKER, "2"))
     assert of_broker == {"listener.name.login.ssl.key.password": "of-the-key"}
     assert image.configs.of(CLUSTER_DEFAULT)["log.segment.delete.delay.ms"] == "50000"
     quotas = image.client_quotas.entities
@@ -74,7 +73,7 @@ def test_all_user_settings_are_migrated(tree: Tree) -> None:
     assert keys_of(SCRAM_SHA_512, salted) == (credential.stored_key, credential.server_key)
     acls = set(image.acls.acls.values())
     assert len(acls) == 4
-    prefixed = Acl(Kind.GROUP, "bill", PatternType.PREFIXED, "User:alice", "*", Operation.ALL, Permission.ALLOW)
+    prefixed = Acl(ResourceType.GROUP, "bill", PatternType.PREFIXED, "User:alice", "*", Operation.ALL, Permission.ALLOW)
     assert prefixed in acls
     (token,) = image.delegation_tokens.tokens.values()
     assert (token.owner, token.renewers) == ("User:alice", ("User:bob",))
@@ -121,10 +120,10 @@ def without_epochs(image: MetadataImage) -> object:
 def test_a_rollback_includes_later_changes(tree: Tree) -> None:
     image = cluster_of(tree).image
     topics, configs = dict(image.topics.by_name), dict(image.configs.resources)
-    del topics["orders"], configs[ConfigResource(ResourceType.TOPIC, "orders")]
+    del topics["orders"], configs[ConfigResource(ConfigResourceType.TOPIC, "orders")]
     topics["new"] = msgspec.structs.replace(topics["settled"], name="new", id=b"n" * 16)
-    configs[ConfigResource(ResourceType.TOPIC, "new")] = {"retention.ms": "5"}
-    configs[ConfigResource(ResourceType.BROKER, "1")] = {"listener.name.login.ssl.key.password": "another"}
+    configs[ConfigResource(ConfigResourceType.TOPIC, "new")] = {"retention.ms": "5"}
+    configs[ConfigResource(ConfigResourceType.BROKER, "1")] = {"listener.name.login.ssl.key.password": "another"}
     changes = {
         "topics": type(image.topics)(topics, {topic.id: topic for topic in topics.values()}),
         "configs": type(image.configs)(configs),

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from broker.api.handlers import config_changes
-from broker.metadata.image import ResourceType
+from broker.metadata.image import ConfigResourceType
 from protocol.errors import ErrorCode
 from protocol.messages.incremental_alter_configs import (
     IncrementalAlterConfigsRequest,
@@ -41,7 +41,7 @@ async def test_broker_and_controller_results_are_merged_into_one_response(
     names = ["t0", "t1", "bad", "t2", "t3", "t4"]
     resources = [
         Request.AlterConfigsResource(
-            resource_type=ResourceType.TOPIC,
+            resource_type=ConfigResourceType.TOPIC,
             resource_name=name,
             configs=[Request.AlterableConfig(name="retention.ms", value=None if name == "bad" else "1")],
         )

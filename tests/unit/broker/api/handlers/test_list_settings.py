@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from broker.controller.configs import ConfigOperation
-from broker.metadata.image import ResourceType
+from broker.metadata.image import ConfigResourceType
 from protocol.messages.incremental_alter_configs import IncrementalAlterConfigsResponse
 from tests.support.config_requests import alteration, altering
 from tests.support.virtual_topics import TopicCluster
@@ -28,12 +28,14 @@ def test_an_inherited_list_is_changed(source, target, inherited, operation, valu
         node = next(each.id for each in cluster.machines if each is not cluster.controller)
         await cluster.create("t", [node])
         if source == "cluster":
-            await cluster.configure(ResourceType.BROKER, "", {KEY: inherited})
+            await cluster.configure(ConfigResourceType.BROKER, "", {KEY: inherited})
             await asyncio.sleep(1)
         if target == "topic":
-            change = alteration(ResourceType.TOPIC, "t", ("cleanup.policy", operation, value))
+            change = alteration(ConfigResourceType.TOPIC, "t", ("cleanup.policy", operation, value))
         else:
-            change = alteration(ResourceType.BROKER, str(node) if target == "broker" else "", (KEY, operation, value))
+            change = alteration(
+                ConfigResourceType.BROKER, str(node) if target == "broker" else "", (KEY, operation, value)
+            )
         response = await cluster.ask(altering(change), 1, IncrementalAlterConfigsResponse, node)
         assert not response.responses[0].error_code
         await asyncio.sleep(1)

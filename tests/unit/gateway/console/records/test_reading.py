@@ -8,11 +8,11 @@ from hypothesis import strategies as st
 
 from client import range_reader
 from client.errors import ClientError
-from client.offsets import LATEST
 from gateway.console.records import live, reading
 from gateway.console.records.cursor import Cursor, Direction, Span, parse_cursor
 from gateway.console.records.reading import TopicState
 from gateway.console.records.searching import search_of
+from protocol.constants import LATEST
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 from protocol.records.builder import build_batch
