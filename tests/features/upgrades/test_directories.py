@@ -86,10 +86,7 @@ def test_it_opens_whole(tmp_path: Path, archive: Path, end: str) -> None:
         node.kill()
 
 
-@pytest.mark.parametrize(
-    "release",
-    ["ea74ee6", "95ba3d5", "e1f2ca8", "cf06b05", "e9c24e5", "3c8db70", "c749a93", "590d830", "1d1fac0", "327f187"],
-)
+@pytest.mark.parametrize("release", [each.name.partition("-")[0] for each in KEPT if "-core" in each.name])
 def test_the_data_of_each_release_includes_aborted_records(tmp_path: Path, release: str) -> None:
     unpack(Path(__file__).with_name(f"{release}-core.tar.xz"), tmp_path / "kept")
     for end in ("clean", "killed"):

@@ -28,7 +28,7 @@ def load_history(data):
     return history
 
 
-@pytest.mark.parametrize("release", ["327f187"])
+@pytest.mark.parametrize("release", ["327f187", "ba9a032"])
 def test_it_has_the_starts_and_the_written_records(tmp_path, release):
     unpack(Path(__file__).with_name(f"{release}.tar.xz"), tmp_path)
     history = load_history(tmp_path / "clean")
