@@ -14,8 +14,8 @@ from tests.support.archives import unpack
 from tests.support.launcher import ROOT
 from tests.support.needs import needs_tool
 
-PREVIOUS_RELEASE = "327f187b139f038e007c3eb7e697cd24d2c478b4"
-"""The commit of 0.7.0. The first change after a release sets this to the commit of that release."""
+PREVIOUS_RELEASE = "ba9a03266d7b5ca68197532162c1baa2c73f531b"
+"""The commit of 0.8.0. The first change after a release sets this to the commit of that release."""
 
 
 def resolve_commit(name):
