@@ -232,6 +232,23 @@ def build_end_transaction_marker(
     return seal(base_offset, partition_leader_epoch, covered, record) + covered + record
 
 
+def build_marker_without_producer(
+    offset: int, *, timestamp: int = NO_TIMESTAMP, partition_leader_epoch: int = NO_PARTITION_LEADER_EPOCH
+) -> bytes:
+    """Encodes a commit marker that ends no transaction, to stand in for an offset that has no record.
+
+    Every client advances past a marker. Some fail on a batch without records, or never get past a missing offset.
+    """
+    return build_end_transaction_marker(
+        EndTransactionMarker(is_commit=True, coordinator_epoch=0),
+        timestamp=timestamp,
+        producer_id=NO_PRODUCER_ID,
+        producer_epoch=NO_PRODUCER_EPOCH,
+        base_offset=offset,
+        partition_leader_epoch=partition_leader_epoch,
+    )
+
+
 @lru_cache(maxsize=256)
 def _marker_record(marker: EndTransactionMarker) -> bytes:
     return encode_record(0, 0, *encode_end_transaction_marker(marker), [])
