@@ -17,6 +17,7 @@ from broker.metadata.image import ConfigResourceType
 from broker.network.peer import Peer, PeerSettings
 from broker.node.node import Node
 from client.reader import waiting_text
+from credentials.outgoing import OPEN
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import TopicPartition
 from protocol.messages.create_topics import CreateTopicsRequest
@@ -56,7 +57,7 @@ _ELSEWHERE: Final = frozenset(
 class InternalRequests:
     def __init__(self, host: str, port: int, environment: Environment, node: Node) -> None:
         self._timeout_s = scale_timeout(TIMEOUT_S)
-        settings = PeerSettings(CLIENT_ID, request_timeout_s=self._timeout_s)
+        settings = PeerSettings(CLIENT_ID, OPEN, request_timeout_s=self._timeout_s)
         self._peer = Peer(host, port, settings, environment.clock, environment.random)
         self._metadata = node.quorum.cache
         self._replicas = node.broker.replicas

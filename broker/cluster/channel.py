@@ -23,7 +23,7 @@ from broker.network.generations import OwnGeneration
 from broker.network.reachability import OnAttempt
 from broker.security.origin import Origin
 from common.backoff import Backoff
-from credentials.outgoing import OPEN, Outgoing
+from credentials.outgoing import Outgoing
 from protocol import apis
 from protocol.acls import ANONYMOUS
 from protocol.errors import ApiError, ErrorCode
@@ -115,8 +115,8 @@ class ClusterControllerChannel:
         clock: Clock,
         random: Random,
         timeout_s: float,
+        security: Outgoing,
         on_attempt: OnAttempt | None = None,
-        security: Outgoing = OPEN,
         generation: OwnGeneration | None = None,
     ) -> None:
         """Creates the channel. `local` is this process's controller, if any. `leader` returns the quorum leader's
@@ -231,8 +231,8 @@ class ClusterControllerChannel:
                 self._timeout_s,
                 self._clock,
                 self._random,
-                self._on_attempt,
                 self._security,
+                self._on_attempt,
                 self._generation,
             )
         return self._peers

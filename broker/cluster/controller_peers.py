@@ -20,7 +20,7 @@ from broker.network.generations import OwnGeneration
 from broker.network.peer import Peer, PeerSettings, TooManyPendingRequestsError
 from broker.network.reachability import OnAttempt
 from broker.security.origin import Origin
-from credentials.outgoing import OPEN, Outgoing
+from credentials.outgoing import Outgoing
 from protocol.apis import VOTE
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.broker_heartbeat import BrokerHeartbeatRequest
@@ -48,8 +48,8 @@ class ControllerPeers:
         timeout_s: float,
         clock: Clock,
         random: Random,
+        security: Outgoing,
         on_attempt: OnAttempt | None = None,
-        security: Outgoing = OPEN,
         generation: OwnGeneration | None = None,
     ) -> None:
         self._security = security

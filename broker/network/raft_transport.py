@@ -13,7 +13,7 @@ from broker.environment.environment import Clock, Random
 from broker.network.generations import OwnGeneration
 from broker.network.reachability import OnAttempt
 from broker.network.traffic import Traffic
-from credentials.outgoing import OPEN, Outgoing
+from credentials.outgoing import Outgoing
 from protocol.apis import VOTE
 from protocol.schema import Message
 from raft.voters import Node
@@ -35,8 +35,8 @@ class RaftTransport:
         request_timeout_s: float,
         clock: Clock,
         random: Random,
+        security: Outgoing,
         on_attempt: OnAttempt | None = None,
-        security: Outgoing = OPEN,
         generation: OwnGeneration | None = None,
     ) -> None:
         self._security = security

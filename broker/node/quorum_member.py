@@ -190,8 +190,8 @@ class QuorumMember:
             config.controller_quorum_request_timeout_ms / 1000,
             clock,
             environment.random,
-            self.reachability.attempted,
             self._security,
+            self.reachability.attempted,
             self.generation,
         )
         self.raft = RaftDriver(
@@ -246,8 +246,8 @@ class QuorumMember:
             clock,
             environment.random,
             config.request_timeout_ms / 1000,
-            self.reachability.attempted,
             self._security,
+            self.reachability.attempted,
             self.generation,
         )
         self.loader.add_leader_listener(lambda leader_id, epoch: self.channel.on_change())

@@ -78,8 +78,8 @@ class TieringContext:
     image: Callable[[], MetadataImage]
     controller: ForwardingChannel
     is_metadata_current: Callable[[], Awaitable[bool]]
-    """A function that waits until `image` has all metadata that the controller has committed. It returns False after a
-    timeout.
+    """A function that waits until `image` has all metadata that was committed before the call. It returns False if it
+    cannot confirm that.
     """
     new_connections: Callable[[], BrokerConnections]
     guards: Guards

@@ -16,4 +16,7 @@ class DisconnectedError(Exception):
 
 
 class VersionConflictError(Exception):
-    """Raised if ZooKeeper rejected a whole transaction, because a znode had changed since the bridge read it."""
+    """Raised if ZooKeeper rejected a request for a reason other than a lost connection or an ACL.
+
+    Usually a znode has changed since the bridge read it, so the bridge reads the znodes again.
+    """

@@ -12,10 +12,10 @@ from gateway.registry.calls.call import Call
 
 class ExecutionMode(Enum):
     LASTING = auto()
-    """The mode of a call whose successful response never changes, such as a schema lookup by id.
+    """The mode of a call that a follower may answer without catching up first, such as a schema lookup by id.
 
-    A follower registry first tries to answer from the records that it has already read. If the schema is not found, the
-    follower catches up with `_schemas` and tries again.
+    The schema of an id never changes, but the fields that `fetchMaxId` and `includeSubjects` add can be stale. If the
+    schema is not found, the follower catches up with `_schemas` and tries again.
     """
     QUICK = auto()
     """The mode of a fast lookup, which runs on the event loop."""

@@ -17,6 +17,7 @@ from typing import Any, Final, NamedTuple, TypeAlias, TypeVar, cast
 import msgspec
 
 from broker.network.peer import Peer, PeerSettings
+from credentials.outgoing import OPEN
 from protocol.errors import DecodeError, ErrorCode
 from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.messages.incremental_alter_configs import IncrementalAlterConfigsRequest as AlterConfigs
@@ -100,7 +101,7 @@ class Client:
         peer = self._peers.get((host, port))
         if peer is None:
             settings = PeerSettings(
-                self.name, request_timeout_s=self.request_timeout_s, setup_timeout_s=3.0, in_flight_max=20
+                self.name, OPEN, request_timeout_s=self.request_timeout_s, setup_timeout_s=3.0, in_flight_max=20
             )
             peer = self._peers[host, port] = Peer(host, port, settings, self._clock, MachineRandom(self.rng))
         return peer

@@ -28,6 +28,7 @@ from broker.metadata.image import MetadataImage
 from broker.metadata.loader import MetadataLoader
 from broker.metadata.registrations import Endpoint
 from broker.metadata.snapshots import SnapshotGenerator
+from credentials.outgoing import OPEN
 from protocol.features import supported_features
 from protocol.ids import OffsetAndEpoch
 from protocol.messages.allocate_producer_ids import AllocateProducerIdsRequest, AllocateProducerIdsResponse
@@ -87,7 +88,7 @@ class Node:
             local_incarnation=uuid(incarnation),
         )
         requests = ControllerRequests(self.controller, self.driver, cast(Any, None), no_quotas(clock).mutations)
-        self.channel = ClusterControllerChannel(1, requests, lambda: None, clock, SeededRandom(), DEADLINE_S)
+        self.channel = ClusterControllerChannel(1, requests, lambda: None, clock, SeededRandom(), DEADLINE_S, OPEN)
         self.lifecycle = BrokerLifecycle(
             BrokerIdentity(
                 1, CLUSTER_ID, uuid(incarnation), [LISTENER], None, supported_features(), [uuid(50)], previous_epoch

@@ -23,6 +23,7 @@ from broker.network.server.listeners import Server, ServerLimits
 from broker.network.sockets import bind
 from broker.security.origin import Origin
 from config.properties import load_node_config
+from credentials.outgoing import OPEN
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
 from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
@@ -90,7 +91,7 @@ class Bench:
     def __init__(self) -> None:
         self.controllers = [RemoteController(1), RemoteController(2)]
         self.leader: RaftNode | None = None
-        self.channel = ClusterControllerChannel(9, None, lambda: self.leader, SystemClock(), SystemRandom(), 20.0)
+        self.channel = ClusterControllerChannel(9, None, lambda: self.leader, SystemClock(), SystemRandom(), 20.0, OPEN)
 
     def lead(self, controller: RemoteController) -> None:
         self.leader = controller.address
@@ -253,7 +254,7 @@ async def test_the_controller_receives_the_original_caller(bench: Bench, monkeyp
 
     monkeypatch.setattr(first.requests, "handle", watched)
     await bench.channel.forward(creation("t"), 7, ORIGIN)
-    in_process = ClusterControllerChannel(1, first.requests, lambda: None, SystemClock(), SystemRandom(), 20.0)
+    in_process = ClusterControllerChannel(1, first.requests, lambda: None, SystemClock(), SystemRandom(), 20.0, OPEN)
     await in_process.forward(creation("u"), 7, ORIGIN)
     in_process.close()
     assert told == [ORIGIN._replace(listener_name="CONTROLLER", api_key=19), ORIGIN]

@@ -18,6 +18,7 @@ from broker.metadata.bootstrap import BootstrapMetadata, default_bootstrap
 from broker.metadata.cache import MetadataCache
 from broker.metadata.loader import MetadataLoader
 from broker.metadata.unsupported import UnsupportedMetadataError
+from credentials.outgoing import OPEN
 from protocol.errors import ApiError, ErrorCode
 from protocol.extensions.tags import Tag, set_tag
 from protocol.features import METADATA_VERSION
@@ -505,7 +506,7 @@ async def test_leaders_go_back_to_their_preferred_replicas() -> None:
 def channel_to(node: Node, timeout_s: float) -> ClusterControllerChannel:
     quota = no_quotas(node.clock).mutations
     requests = ControllerRequests(node.controller, cast(Any, None), cast(Any, None), quota)
-    return ClusterControllerChannel(1, requests, lambda: None, node.clock, SeededRandom(), timeout_s)
+    return ClusterControllerChannel(1, requests, lambda: None, node.clock, SeededRandom(), timeout_s, OPEN)
 
 
 async def test_the_channel_waits_for_an_active_controller_and_asks_again() -> None:

@@ -8,6 +8,7 @@ import pytest
 from broker.environment import dns
 from broker.environment.environment import SystemClock, SystemRandom
 from broker.network.peer import Peer, PeerSettings
+from credentials.outgoing import OPEN
 from protocol.messages.api_versions import ApiVersionsRequest
 from tests.support.dns import fake_dns
 from tests.support.waiting import DEADLINE_S
@@ -82,7 +83,7 @@ async def test_lookups_and_names_are_limited(monkeypatch):
 
 async def test_a_failed_connection_names_dns_as_the_cause(server):
     server.silent.add("k1")
-    peer = Peer("k1", 1, PeerSettings("test", setup_timeout_s=0.02), SystemClock(), SystemRandom())
+    peer = Peer("k1", 1, PeerSettings("test", OPEN, setup_timeout_s=0.02), SystemClock(), SystemRandom())
     with pytest.raises(TimeoutError, match="DNS does not respond"):
         await peer.send(ApiVersionsRequest())
     peer.close()

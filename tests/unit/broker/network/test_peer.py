@@ -13,7 +13,7 @@ from broker.environment.environment import SystemClock, SystemRandom
 from broker.network.peer import Peer, PeerSettings, TooManyPendingRequestsError
 from broker.network.sockets import bind
 from broker.security.listener_security import ListenerSecurity
-from credentials.outgoing import Outgoing
+from credentials.outgoing import OPEN, Outgoing
 from protocol.apis import API_VERSIONS, request_class, request_header_version, response_header_version
 from protocol.errors import ErrorCode
 from protocol.messages.api_versions import ApiVersionsResponse
@@ -25,7 +25,7 @@ from tests.support.certificates import Authority
 from tests.support.raft_network import frame, read_frame
 from tests.support.waiting import NEVER_S, until
 
-SETTINGS = PeerSettings("tester", request_timeout_s=NEVER_S, backoff_s=0.001, backoff_max_s=0.002)
+SETTINGS = PeerSettings("tester", OPEN, request_timeout_s=NEVER_S, backoff_s=0.001, backoff_max_s=0.002)
 
 HEARTBEAT = 12
 

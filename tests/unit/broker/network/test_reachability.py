@@ -17,6 +17,7 @@ from broker.network.peer import Peer, PeerSettings
 from broker.network.reachability import Reachability, cause_of
 from broker.network.sockets import bind
 from common.peer_errors import PeerErrorLog
+from credentials.outgoing import OPEN
 from protocol.apis import PRODUCE, VOTE
 from protocol.messages.heartbeat import HeartbeatRequest
 from raft.voters import Address, Endpoints, ReplicaKey, VoterNode, VoterSet
@@ -25,7 +26,7 @@ from tests.support.waiting import DEADLINE_S
 from tests.unit.broker.network.test_peer import Server
 
 SETTINGS = PeerSettings(
-    "tester", request_timeout_s=DEADLINE_S, setup_timeout_s=DEADLINE_S, backoff_s=0.001, backoff_max_s=0.002
+    "tester", OPEN, request_timeout_s=DEADLINE_S, setup_timeout_s=DEADLINE_S, backoff_s=0.001, backoff_max_s=0.002
 )
 
 Behaviour = Callable[[asyncio.StreamReader, asyncio.StreamWriter], None]

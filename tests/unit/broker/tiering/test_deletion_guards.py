@@ -67,6 +67,24 @@ async def test_a_deleted_topic_keeps_its_objects_until_the_metadata_is_current(c
 
 
 @on_cluster()
+async def test_a_check_of_the_metadata_that_began_earlier_permits_no_deletion(cluster):
+    await cluster.create()
+    await cluster.write_remote(1)
+    freshness, answered = cluster.leader().node.broker._current_metadata, asyncio.Event()
+    with patch.object(freshness, "_request_block", answered.wait):
+        earlier = asyncio.create_task(freshness.is_known())
+        await asyncio.sleep(0)
+    with patch.object(freshness, "_request_block", AsyncMock(return_value=False)):
+        await requests.delete(await cluster.connect(cluster.machines[0]), TOPIC)
+        await asyncio.sleep(5)
+        answered.set()
+        assert await earlier
+        await asyncio.sleep(5)
+        assert cluster.stored_offsets() == [0]
+    await cluster.until(lambda: not cluster.segment_objects())
+
+
+@on_cluster()
 async def test_tiering_that_is_on_again_in_the_current_metadata_keeps_its_objects(cluster):
     await cluster.create({"local.retention.bytes": "-2", "remote.log.delete.on.disable": "true"})
     await cluster.write_segments(1)
