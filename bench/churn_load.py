@@ -10,11 +10,9 @@ The load runs on any event loop, also on that of the simulator.
 from __future__ import annotations
 
 import asyncio
-import struct
 from collections.abc import Awaitable, Callable
 from typing import Any, Final
 
-from protocol.apis import response_header_version
 from protocol.errors import ErrorCode
 from protocol.ids import Uuid
 from protocol.messages.add_offsets_to_txn import AddOffsetsToTxnRequest, AddOffsetsToTxnResponse
@@ -26,7 +24,6 @@ from protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsRes
 from protocol.messages.end_txn import EndTxnRequest, EndTxnResponse
 from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
-from protocol.messages.header import ResponseHeader
 from protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from protocol.messages.join_group import JoinGroupRequest, JoinGroupResponse
 from protocol.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse
@@ -41,8 +38,8 @@ from protocol.messages.sync_group import SyncGroupRequest, SyncGroupResponse
 from protocol.messages.txn_offset_commit import TxnOffsetCommitRequest, TxnOffsetCommitResponse
 from protocol.records.builder import build_batch
 from protocol.records.record import Record
-from protocol.schema import Message, decode, decode_prefix
-from tests.support.wire import api_key, frame
+from protocol.schema import Message
+from tests.support.wire import WireClient
 
 SESSION_MS: Final = 10_000
 EXPIRY_S: Final = 100.0
@@ -113,30 +110,22 @@ def _first_error(value: object) -> int:
     return code or _first_error([getattr(value, name) for name in value.__struct_fields__])
 
 
-class Connection:
+class Connection(WireClient):
     def __init__(self, client_id: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self._client_id = client_id
-        self._reader = reader
-        self.writer = writer
-
-    def send(self, request: Message, version: int) -> None:
-        self.writer.write(frame(request, version, client_id=self._client_id))
+        super().__init__(reader, writer)
+        self.client_id = client_id
 
     async def call(self, request: Message, version: int, response_type: type[Message], allowed: int = 0) -> Any:
         """Returns the response. Raises LoadError for an error code other than `allowed` that retries do not end."""
         for _ in range(_ATTEMPTS):
-            self.send(request, version)
-            (size,) = struct.unpack(">i", await self._reader.readexactly(4))
-            body = await self._reader.readexactly(size)
-            _, position = decode_prefix(ResponseHeader, response_header_version(api_key(request), version), body, 0)
-            response = decode(response_type, version, body, position)
+            response = await self.ask(request, version, response_type, self.client_id)
             code = _first_error(response)
             if code in (0, allowed):
                 return response
             if code not in _RETRIED:
                 break
             await asyncio.sleep(_RETRY_S)
-        raise LoadError(f"{type(request).__name__} of {self._client_id}: {ErrorCode(code).name}")
+        raise LoadError(f"{type(request).__name__} of {self.client_id}: {ErrorCode(code).name}")
 
     async def create_topic(self, name: str, config: dict[str, str]) -> Uuid:
         configs = [CreateTopicsRequest.CreatableTopicConfig(name=key, value=value) for key, value in config.items()]
@@ -258,7 +247,9 @@ class _Round:
         if self._is_orderly:
             await connection.call(FetchRequest(session_id=response.session_id, session_epoch=-1), 16, FetchResponse)
         else:
-            connection.send(FetchRequest(max_wait_ms=SESSION_MS, min_bytes=1 << 20, topics=topics), 16)
+            connection.send(
+                FetchRequest(max_wait_ms=SESSION_MS, min_bytes=1 << 20, topics=topics), 16, connection.client_id
+            )
             await asyncio.sleep(_RETRY_S)
 
     async def _commit(self, connection: Connection, group: str, member_id: str, epoch: int) -> None:

@@ -15,7 +15,6 @@ from itertools import cycle
 from typing import Final, TypeVar
 
 from protocol.errors import ErrorCode
-from protocol.exchange import api_key, decode_response, frame_request
 from protocol.ids import ZERO_UUID, Uuid, uuid_to_string
 from protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest as Heartbeat
 from protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatResponse
@@ -24,6 +23,7 @@ from protocol.messages.offset_commit import OffsetCommitRequest, OffsetCommitRes
 from protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchResponse
 from protocol.schema import Message
 from tests.faults.simulation.check_groups import EpochHistory
+from tests.support.wire import WireClient
 
 R = TypeVar("R", bound=Message)
 Address = tuple[str, int]
@@ -104,11 +104,11 @@ class _Connection:
     def __init__(self, group_id: str, brokers: Sequence[Address], rng: random.Random) -> None:
         self._group_id = group_id
         self._brokers = cycle(rng.sample(brokers, len(brokers)))
-        self._streams: tuple[asyncio.StreamReader, asyncio.StreamWriter] | None = None
+        self._client: WireClient | None = None
 
     async def ask(self, request: Message, version: int, answer: type[R]) -> R:
         try:
-            if self._streams is None:
+            if self._client is None:
                 await self._find()
             return await self._exchange(request, version, answer)
         except (OSError, asyncio.IncompleteReadError) as error:
@@ -117,27 +117,22 @@ class _Connection:
 
     async def _find(self) -> None:
         asked = next(self._brokers)
-        self._streams = await asyncio.open_connection(*asked)
+        self._client = WireClient(*await asyncio.open_connection(*asked))
         found = await self._exchange(FindCoordinatorRequest(key=self._group_id), 3, FindCoordinatorResponse)
         if found.error_code:
             raise ConnectionError("there is no coordinator")
         if (found.host, found.port) != asked:
             self.close()
-            self._streams = await asyncio.open_connection(found.host, found.port)
+            self._client = WireClient(*await asyncio.open_connection(found.host, found.port))
 
     async def _exchange(self, request: Message, version: int, answer: type[R]) -> R:
-        assert self._streams is not None
-        reader, writer = self._streams
-        writer.write(b"".join(frame_request(request, version, 1, "member")))
-        frame = await reader.readexactly(int.from_bytes(await reader.readexactly(4)))
-        response = decode_response(api_key(request), version, 1, frame)
-        assert isinstance(response, answer)
-        return response
+        assert self._client is not None
+        return await self._client.ask(request, version, answer, "member")
 
     def close(self) -> None:
-        if self._streams is not None:
-            self._streams[1].transport.abort()
-            self._streams = None
+        if self._client is not None:
+            self._client.writer.transport.abort()
+            self._client = None
 
 
 class Member:

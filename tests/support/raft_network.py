@@ -12,12 +12,9 @@ from protocol.messages.header import RequestHeader, ResponseHeader
 from protocol.schema import Message, decode, decode_prefix, encode
 from raft.driver import RaftDriver
 from raft.voters import Node
+from tests.support.wire import WireClient, api_key, read_frame
 
 RAFT_APIS = (1, 18, 52, 53, 54, 55, 59, 80, 81, 82)
-
-
-async def read_frame(reader: asyncio.StreamReader) -> bytes:
-    return await reader.readexactly(int.from_bytes(await reader.readexactly(4), "big"))
 
 
 def frame(*parts: bytes) -> bytes:
@@ -101,44 +98,23 @@ class RaftTransport:
 
 
 class _Connection:
-    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self._reader = reader
-        self._writer = writer
-        self._correlation_id = 0
-        self._highest: dict[int, int] = {}
+    def __init__(self, client: WireClient, highest: dict[int, int]) -> None:
+        self._client = client
+        self._highest = highest
 
     @classmethod
     async def open(cls, host: str, port: int) -> _Connection:
-        connection = cls(*await asyncio.open_connection(host, port))
-        response = await connection._ask(
-            ApiVersionsRequest(client_software_name="test", client_software_version="1"), 3
-        )
-        assert isinstance(response, ApiVersionsResponse)
+        client = WireClient(*await asyncio.open_connection(host, port))
+        request = ApiVersionsRequest(client_software_name="test", client_software_version="1")
+        response = await client.ask(request, 3, ApiVersionsResponse, "raft")
         assert response.error_code == ErrorCode.NONE
-        connection._highest = {api.api_key: api.max_version for api in response.api_keys}
-        return connection
+        return cls(client, {api.api_key: api.max_version for api in response.api_keys})
 
     async def ask(self, request: Message) -> Message:
-        key = request.SPEC.key
-        assert key is not None
+        key = api_key(request)
         if key not in self._highest:
             raise ApiError(ErrorCode.UNSUPPORTED_VERSION)
-        return await self._ask(request, min(APIS[key].highest, self._highest[key]))
-
-    async def _ask(self, request: Message, version: int) -> Message:
-        key = request.SPEC.key
-        assert key is not None
-        self._correlation_id += 1
-        header = RequestHeader(
-            request_api_key=key,
-            request_api_version=version,
-            correlation_id=self._correlation_id,
-            client_id="raft",
-        )
-        self._writer.write(frame(encode(header, request_header_version(key, version)), encode(request, version)))
-        answer = await read_frame(self._reader)
-        _, position = decode_prefix(ResponseHeader, response_header_version(key, version), answer, 0)
-        return decode(response_class(key), version, answer, position)
+        return await self._client.ask(request, min(APIS[key].highest, self._highest[key]), response_class(key), "raft")
 
     def close(self) -> None:
-        self._writer.close()
+        self._client.close()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import socket
 import struct
 from typing import TypeVar
@@ -55,9 +56,54 @@ def ask(bootstrap: str, request: Message, version: int, answer: type[R], *, time
     with socket.create_connection((host, int(port)), timeout=timeout_s) as connection:
         connection.sendall(frame(request, version))
         body = receive(connection)
-    key = api_key(request)
-    _, position = decode_prefix(ResponseHeader, response_header_version(key, version), body, 0)
+    return _decode_response(body, version, answer)
+
+
+def _decode_response(body: bytes, version: int, answer: type[R], correlation_id: int | None = None) -> R:
+    assert answer.SPEC.key is not None
+    header, position = decode_prefix(ResponseHeader, response_header_version(answer.SPEC.key, version), body, 0)
+    assert correlation_id in (None, header.correlation_id)
     return decode(answer, version, body, position)
+
+
+async def read_frame(reader: asyncio.StreamReader) -> bytes:
+    """Returns one frame without its size."""
+    return await reader.readexactly(int.from_bytes(await reader.readexactly(4), "big"))
+
+
+class WireClient:
+    """One asynchronous connection. It waits for a response without limit, unless it has a `timeout_s`."""
+
+    def __init__(
+        self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, timeout_s: float | None = None
+    ) -> None:
+        self._reader = reader
+        self.writer = writer
+        self._timeout_s = timeout_s
+        self._correlation_id = 0
+
+    def send(self, request: Message, version: int, client_id: str | None = "test") -> int:
+        """Returns the request's correlation id."""
+        self._correlation_id += 1
+        self.writer.write(frame(request, version, self._correlation_id, client_id))
+        return self._correlation_id
+
+    async def receive(self, answer: type[R], version: int, correlation_id: int | None = None) -> R:
+        async with asyncio.timeout(self._timeout_s):
+            return _decode_response(await read_frame(self._reader), version, answer, correlation_id)
+
+    async def ask(self, request: Message, version: int, answer: type[R], client_id: str | None = "test") -> R:
+        return await self.receive(answer, version, self.send(request, version, client_id))
+
+    async def is_closed(self) -> bool:
+        async with asyncio.timeout(self._timeout_s):
+            try:
+                return await self._reader.read(1) == b""
+            except ConnectionError:
+                return True
+
+    def close(self) -> None:
+        self.writer.close()
 
 
 def init_producer_id(bootstrap: str) -> int:

@@ -7,7 +7,8 @@ from collections.abc import AsyncIterator, Iterator
 
 import pytest
 
-from tests.unit.broker.mini_node import MiniNode, WireClient, connected
+from tests.support.wire import WireClient
+from tests.unit.broker.mini_node import MiniNode, connected
 
 
 @pytest.fixture(autouse=True)

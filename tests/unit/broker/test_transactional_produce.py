@@ -19,9 +19,9 @@ from protocol.messages.write_txn_markers import WriteTxnMarkersRequest
 from protocol.metadata.configs import ConfigRecord
 from protocol.records.batch import iter_batches
 from tests.support.waiting import DEADLINE_S, NEVER_MS, until
+from tests.support.wire import WireClient
 from tests.unit.broker.mini_node import (
     MiniNode,
-    WireClient,
     batch,
     connected,
     fetch,

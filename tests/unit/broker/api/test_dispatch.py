@@ -24,8 +24,8 @@ from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.messages.produce import ProduceRequest
 from protocol.schema import Message, decode, encode
 from tests.support.messages import filled_message
-from tests.support.wire import frame
-from tests.unit.broker.mini_node import MiniNode, WireClient, connected, node_fixture, produce_request
+from tests.support.wire import WireClient, frame
+from tests.unit.broker.mini_node import MiniNode, connected, node_fixture, produce_request
 
 VERSIONS = [(api, version) for api in TABLE for version in range(api.lowest_version, api.highest_version + 1)]
 

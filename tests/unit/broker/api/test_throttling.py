@@ -22,16 +22,9 @@ from protocol.records.batch import iter_batches
 from protocol.schema import decode, encode
 from tests.support.quotas import quota_record
 from tests.support.waiting import until
+from tests.support.wire import WireClient
 from tests.unit.broker.api.test_dispatch import software
-from tests.unit.broker.mini_node import (
-    MiniNode,
-    WireClient,
-    batch,
-    connected,
-    fetch_request,
-    node_fixture,
-    produce_request,
-)
+from tests.unit.broker.mini_node import MiniNode, batch, connected, fetch_request, node_fixture, produce_request
 
 SECOND = {"quota.window.num": "2"}
 """Clients may use one second's quota at once, and are throttled beyond that."""

@@ -16,8 +16,9 @@ from protocol.wire import Buffer
 from storage.files import DiskFile
 from tests.support.disk_writes import replace_writes
 from tests.support.waiting import DEADLINE_S, NEVER_MS, until
+from tests.support.wire import WireClient
 from tests.unit.broker.mini_cluster import MiniCluster, mini_cluster
-from tests.unit.broker.mini_node import WireClient, batch, connected, fetch, produce, produce_request, values_of
+from tests.unit.broker.mini_node import batch, connected, fetch, produce, produce_request, values_of
 
 
 @pytest.fixture

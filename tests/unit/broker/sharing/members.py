@@ -13,7 +13,8 @@ from protocol.ids import Uuid
 from protocol.messages.share_acknowledge import ShareAcknowledgeRequest, ShareAcknowledgeResponse
 from protocol.messages.share_fetch import ShareFetchRequest, ShareFetchResponse
 from protocol.metadata.configs import ConfigRecord, FeatureLevelRecord
-from tests.unit.broker.mini_node import MiniNode, WireClient, connected
+from tests.support.wire import WireClient
+from tests.unit.broker.mini_node import MiniNode, connected
 
 GROUP: Final = "workers"
 PROPERTIES: Final = {"share.coordinator.state.topic.num.partitions": "1"}

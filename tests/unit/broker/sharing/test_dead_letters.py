@@ -21,8 +21,9 @@ from protocol.records.batch import iter_batches
 from protocol.records.builder import build_batch
 from protocol.records.record import Record
 from tests.support.waiting import until
+from tests.support.wire import WireClient
 from tests.unit.broker.mini_cluster import MiniCluster
-from tests.unit.broker.mini_node import MiniNode, WireClient, batch, connected, mini_node, produce
+from tests.unit.broker.mini_node import MiniNode, batch, connected, mini_node, produce
 from tests.unit.broker.sharing.members import KNOWN, PROPERTIES, initialize, key_of, member_of, setting
 
 ENABLED = {"errors.deadletterqueue.group.enable": "true"}

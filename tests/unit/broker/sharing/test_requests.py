@@ -21,8 +21,9 @@ from protocol.records.record import Record
 from storage.files import DiskFile
 from tests.support.quotas import quota_record
 from tests.support.waiting import DEADLINE_S, until
+from tests.support.wire import WireClient
 from tests.unit.broker import transactions
-from tests.unit.broker.mini_node import MiniNode, WireClient, batch, mini_node, produce
+from tests.unit.broker.mini_node import MiniNode, batch, mini_node, produce
 from tests.unit.broker.sharing.members import (
     GROUP,
     KNOWN,

@@ -16,7 +16,8 @@ from protocol.extensions.log_recovery import LOSSES_MAX, UNKNOWN, Loss
 from protocol.metadata.topics import PartitionChangeRecord
 from storage.checkpoints import EpochEntry
 from tests.support.waiting import until
-from tests.unit.broker.mini_node import MiniNode, WireClient, batch, mini_node, produce
+from tests.support.wire import WireClient
+from tests.unit.broker.mini_node import MiniNode, batch, mini_node, produce
 from tests.unit.broker.sharing.members import KNOWN, PROPERTIES, initialize, key_of, member_of
 
 THREE = [b"a", b"b", b"c"]

@@ -19,7 +19,8 @@ from protocol.messages.get_telemetry_subscriptions import (
 from protocol.messages.push_telemetry import PushTelemetryRequest, PushTelemetryResponse
 from protocol.metadata.configs import ConfigRecord
 from protocol.records.compression import CompressionType, compress
-from tests.unit.broker.mini_node import WireClient, connected, mini_node
+from tests.support.wire import WireClient
+from tests.unit.broker.mini_node import connected, mini_node
 from tests.unit.broker.telemetry.messages import gauge, metrics_data, point
 
 MEGABYTE = 1 << 20

@@ -19,7 +19,8 @@ from protocol.messages.incremental_alter_configs import (
     IncrementalAlterConfigsResponse,
 )
 from protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
-from tests.unit.broker.mini_node import MiniNode, WireClient, connected, mini_node
+from tests.support.wire import WireClient
+from tests.unit.broker.mini_node import MiniNode, connected, mini_node
 
 DESCRIBE_CONFIGS = 32
 TOPIC, BROKER, LOGGER, GROUP = 2, 4, 8, 32

@@ -17,7 +17,8 @@ from protocol.messages.sasl_authenticate import SaslAuthenticateRequest
 from protocol.messages.sasl_handshake import SaslHandshakeRequest
 from protocol.metadata.configs import ConfigRecord
 from protocol.schema import Message
-from tests.unit.broker.mini_node import MiniNode, WireClient, batch, node_fixture, produce
+from tests.support.wire import WireClient
+from tests.unit.broker.mini_node import MiniNode, batch, node_fixture, produce
 
 ANY, LITERAL, TOPIC, BROKER, LOGGER, CLIENT_METRICS, GROUP = 1, 3, 2, 4, 8, 16, 32
 

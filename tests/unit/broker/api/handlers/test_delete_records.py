@@ -23,9 +23,9 @@ from storage import checkpoints
 from storage.files import DiskFile, DiskFiles
 from tests.support.disk_writes import replace_writes
 from tests.support.waiting import DEADLINE_S, NEVER_MS, until
+from tests.support.wire import WireClient
 from tests.unit.broker.mini_node import (
     MiniNode,
-    WireClient,
     batch,
     connected,
     fetch,

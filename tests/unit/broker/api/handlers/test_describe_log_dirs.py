@@ -11,7 +11,8 @@ from protocol.errors import ErrorCode, StorageError
 from protocol.ids import TopicPartition
 from protocol.messages.describe_log_dirs import DescribeLogDirsRequest, DescribeLogDirsResponse
 from protocol.metadata.configs import FeatureLevelRecord
-from tests.unit.broker.mini_node import MiniNode, WireClient, batch, mini_node, produce
+from tests.support.wire import WireClient
+from tests.unit.broker.mini_node import MiniNode, batch, mini_node, produce
 
 Result = DescribeLogDirsResponse.DescribeLogDirsResult
 

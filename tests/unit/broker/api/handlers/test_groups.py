@@ -23,7 +23,8 @@ from protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRespon
 from protocol.messages.sync_group import SyncGroupRequest, SyncGroupResponse
 from protocol.operations import ALL_OPERATIONS
 from tests.support.waiting import DEADLINE_S, NEVER_MS
-from tests.unit.broker.mini_node import NODE_ID, MiniNode, WireClient, connected, node_fixture, versions_of
+from tests.support.wire import WireClient
+from tests.unit.broker.mini_node import NODE_ID, MiniNode, connected, node_fixture, versions_of
 
 GROUP = "g"
 UNKNOWN_ID = Uuid(b"u" * 16)

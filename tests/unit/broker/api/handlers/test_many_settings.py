@@ -12,7 +12,8 @@ from protocol.messages.describe_user_scram_credentials import (
 )
 from protocol.metadata.security import AccessControlEntryRecord, UserScramCredentialRecord
 from tests.support.quotas import quota_record
-from tests.unit.broker.mini_node import MiniNode, WireClient, node_fixture
+from tests.support.wire import WireClient
+from tests.unit.broker.mini_node import MiniNode, node_fixture
 
 COUNT = 1_200
 NAMES = [f"u{number}" for number in range(COUNT)]

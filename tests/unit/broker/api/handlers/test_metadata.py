@@ -22,7 +22,8 @@ from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.metadata.brokers import RegisterBrokerRecord
 from protocol.operations import ALL_OPERATIONS
 from tests.support.waiting import DEADLINE_S
-from tests.unit.broker.mini_node import MiniNode, WireClient, connected, mini_node, node_fixture
+from tests.support.wire import WireClient
+from tests.unit.broker.mini_node import MiniNode, connected, mini_node, node_fixture
 
 NOT_REQUESTED = -(2**31)
 METADATA = 3

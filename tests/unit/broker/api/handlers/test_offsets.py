@@ -11,7 +11,8 @@ from protocol.errors import ErrorCode
 from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
 from protocol.messages.offset_for_leader_epoch import OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse
 from protocol.metadata.topics import PartitionChangeRecord
-from tests.unit.broker.mini_node import MiniNode, WireClient, batch, connected, node_fixture, produce
+from tests.support.wire import WireClient
+from tests.unit.broker.mini_node import MiniNode, batch, connected, node_fixture, produce
 
 LATEST, EARLIEST, MAX_TIMESTAMP, LOCAL, TIERED, PENDING = -1, -2, -3, -4, -5, -6
 

@@ -21,7 +21,8 @@ from broker.coordinator.share_state.values import (
 from protocol.apis import response_class
 from protocol.errors import ErrorCode
 from protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
-from tests.unit.broker.mini_node import NODE_ID, MiniNode, WireClient, node_fixture
+from tests.support.wire import WireClient
+from tests.unit.broker.mini_node import NODE_ID, MiniNode, node_fixture
 
 node = node_fixture({"share.coordinator.state.topic.num.partitions": "2"}, topics={"t": 2})
 

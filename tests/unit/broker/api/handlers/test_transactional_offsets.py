@@ -18,16 +18,8 @@ from protocol.messages.txn_offset_commit import TxnOffsetCommitRequest, TxnOffse
 from protocol.messages.write_txn_markers import WriteTxnMarkersRequest, WriteTxnMarkersResponse
 from protocol.metadata.configs import FeatureLevelRecord
 from tests.support.waiting import DEADLINE_S, until
-from tests.unit.broker.mini_node import (
-    MiniNode,
-    WireClient,
-    batch,
-    fetch,
-    node_fixture,
-    produce_request,
-    values_of,
-    versions_of,
-)
+from tests.support.wire import WireClient
+from tests.unit.broker.mini_node import MiniNode, batch, fetch, node_fixture, produce_request, values_of, versions_of
 from tests.unit.broker.transactions import marker
 
 ID, GROUP = "x", "g"

@@ -17,7 +17,8 @@ from protocol.messages.init_producer_id import InitProducerIdRequest, InitProduc
 from protocol.messages.list_transactions import ListTransactionsRequest, ListTransactionsResponse
 from protocol.metadata.configs import FeatureLevelRecord
 from tests.support.waiting import DEADLINE_S, until
-from tests.unit.broker.mini_node import NODE_ID, MiniNode, WireClient, connected, node_fixture, versions_of
+from tests.support.wire import WireClient
+from tests.unit.broker.mini_node import NODE_ID, MiniNode, connected, node_fixture, versions_of
 
 ID = "x"
 Topic = AddPartitionsToTxnRequest.AddPartitionsToTxnTopic

@@ -18,6 +18,7 @@ from broker.network.server.outcome import CloseConnectionError, Frame, Outcome, 
 from broker.network.sockets import bind
 from broker.security.listener_security import OPEN, ListenerSecurity
 from tests.support.waiting import DEADLINE_S
+from tests.support.wire import read_frame
 
 
 class Toy:
@@ -74,8 +75,7 @@ class Client:
 
     async def receive(self) -> bytes:
         async with asyncio.timeout(DEADLINE_S):
-            (size,) = struct.unpack(">i", await self.reader.readexactly(4))
-            return await self.reader.readexactly(size)
+            return await read_frame(self.reader)
 
     async def is_closed(self) -> bool:
         async with asyncio.timeout(DEADLINE_S):

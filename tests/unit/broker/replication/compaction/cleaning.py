@@ -21,7 +21,8 @@ from protocol.records.record import Record
 from storage.compaction.job import CompactionJob, CompactionResult, Replacement
 from storage.files import DiskFiles
 from tests.support.waiting import until
-from tests.unit.broker.mini_node import MiniNode, WireClient, fetch, mini_node, produce
+from tests.support.wire import WireClient
+from tests.unit.broker.mini_node import MiniNode, fetch, mini_node, produce
 
 COMPACTED = {
     "cleanup.policy": "compact",

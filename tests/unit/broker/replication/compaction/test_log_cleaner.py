@@ -17,7 +17,8 @@ from protocol.metadata.topics import PartitionChangeRecord
 from storage.checkpoints import CLEANER_OFFSET_CHECKPOINT, decode_offsets
 from storage.segment import CLEANED, SWAP
 from tests.support.waiting import DEADLINE_S, NEVER_MS, until
-from tests.unit.broker.mini_node import MiniNode, WireClient, connected, produce
+from tests.support.wire import WireClient
+from tests.unit.broker.mini_node import MiniNode, connected, produce
 from tests.unit.broker.replication.compaction.cleaning import (
     COMPACTED,
     KEYS,

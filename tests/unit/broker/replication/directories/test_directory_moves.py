@@ -26,7 +26,8 @@ from storage.files import DiskFiles
 from storage.identity import write_meta_properties
 from storage.log import Log
 from tests.support.waiting import DEADLINE_S, NEVER_MS, until
-from tests.unit.broker.mini_node import MiniNode, WireClient, batch, connected, fetch, mini_node, produce, values_of
+from tests.support.wire import WireClient
+from tests.unit.broker.mini_node import MiniNode, batch, connected, fetch, mini_node, produce, values_of
 
 T0 = TopicPartition("t", 0)
 

@@ -27,18 +27,10 @@ from protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRespon
 from protocol.schema import Message
 from storage import checkpoints
 from tests.support.waiting import NEVER_MS, until
+from tests.support.wire import WireClient
 from tests.unit.broker import mini_cluster as mini_cluster_module
 from tests.unit.broker.mini_cluster import MiniCluster, mini_cluster
-from tests.unit.broker.mini_node import (
-    ENDLESS_FETCHES,
-    WireClient,
-    batch,
-    connected,
-    fetch,
-    fetch_request,
-    produce,
-    values_of,
-)
+from tests.unit.broker.mini_node import ENDLESS_FETCHES, batch, connected, fetch, fetch_request, produce, values_of
 
 pytestmark = pytest.mark.extended
 

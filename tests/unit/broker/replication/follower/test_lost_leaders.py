@@ -12,8 +12,9 @@ from protocol.errors import ErrorCode
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from tests.support.clock import ManualClock
 from tests.support.waiting import NEVER_MS, until
+from tests.support.wire import WireClient
 from tests.unit.broker.mini_cluster import MiniCluster, mini_cluster
-from tests.unit.broker.mini_node import WireClient, batch, connected, produce
+from tests.unit.broker.mini_node import batch, connected, produce
 
 pytestmark = pytest.mark.virtual_time
 

@@ -16,16 +16,8 @@ from protocol.metadata.topics import PartitionChangeRecord
 from protocol.wire import Buffer
 from storage.files import DiskFile
 from tests.support.disk_writes import replace_writes
-from tests.unit.broker.mini_node import (
-    MiniNode,
-    WireClient,
-    batch,
-    fetch,
-    node_fixture,
-    produce,
-    produce_request,
-    values_of,
-)
+from tests.support.wire import WireClient
+from tests.unit.broker.mini_node import MiniNode, batch, fetch, node_fixture, produce, produce_request, values_of
 
 PRODUCER_ID = 7
 
