@@ -54,7 +54,8 @@ def test_a_wheel_can_be_for_another_processor(monkeypatch: pytest.MonkeyPatch) -
     assert build_hooks()._platform() == "manylinux_2_17_aarch64"
 
 
-def test_the_pyjwt_that_accepts_a_part_of_the_issuer_cannot_be_installed():
+def test_a_pyjwt_with_known_vulnerabilities_cannot_be_installed():
     config = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["hatch"]["metadata"]["hooks"]["custom"]
     (pyjwt,) = (each for each in map(Requirement, config["dependencies"]) if each.name == "PyJWT")
     assert "2.10.0" not in pyjwt.specifier
+    assert "2.15.0" not in pyjwt.specifier
