@@ -39,7 +39,7 @@ help:
 	@echo "make release    check and build the package, the wheels, the sdist, the image and the chart; it publishes nothing"
 	@echo "make rehearse   upload that build to servers on 127.0.0.1, and follow the README from there"
 	@echo
-	@echo "CONTRIBUTING.md lists the other targets."
+	@echo "tests/README.md lists the other targets."
 
 .venv/.created:
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' \

@@ -41,6 +41,7 @@ def test_the_table_of_broker_packages_has_the_order_of_the_import_contract() -> 
         "CONTRIBUTING.md",
         "ops/release/README.md",
         "tests/INVARIANTS.md",
+        "tests/README.md",
         "tests/faults/mutation/README.md",
     ],
 )
