@@ -7,6 +7,9 @@
 A token is refreshed after a fraction of its lifetime (`sasl.login.refresh.window.factor`). If the refresh fails, the
 old token is used until it expires. A refresh may block, so a node refreshes tokens on a worker thread.
 
+A file may also hold a token that is not a JWT, such as one for Amazon MSK's IAM. Its lifetime is unknown, so the file
+is read at each login.
+
 Counterpart: DefaultJwtRetriever, ClientCredentialsJwtRetriever, FileJwtRetriever,
 OAuthBearerUnsecuredLoginCallbackHandler (KIP-255, KIP-768).
 """
@@ -14,6 +17,8 @@ OAuthBearerUnsecuredLoginCallbackHandler (KIP-255, KIP-768).
 from __future__ import annotations
 
 import json
+import math
+import re
 from base64 import b64encode, urlsafe_b64decode, urlsafe_b64encode
 from collections.abc import Callable, Mapping
 from functools import partial
@@ -55,6 +60,8 @@ _RETRIEVERS: Final = frozenset(
 )
 _OWN: Final = "unsecuredLogin"
 _EXTENSION: Final = "Extension_"
+_TOKEN: Final = re.compile(r"[-_~+/.a-zA-Z0-9]+=*")
+"""The syntax of a bearer token (RFC 6750)."""
 
 
 class BearerToken(NamedTuple):
@@ -88,6 +95,7 @@ class BearerSource:
         except ValueError as error:
             raise CredentialsError(str(error)) from None
         self._get = self._unsecured_token_factory(options) if url is None else self._from(url, sasl, options)
+        self._is_from_file = url is not None and url.startswith("file:")
         self._token: BearerToken | None = None
 
     def _check_classes(self, sasl: SaslProperties, url: str | None) -> None:
@@ -122,7 +130,7 @@ class BearerSource:
         return self._token.text
 
     def _read(self, text: str) -> BearerToken:
-        """Parses a JWT for its expiry time.
+        """Parses a token for its expiry time.
 
         Raises ValueError if the token is malformed or expired. The error message never contains the token.
         """
@@ -131,7 +139,11 @@ class BearerSource:
             claims = json.loads(urlsafe_b64decode(body + "=" * (-len(body) % 4)))
             expires_ms = 1000 * float(claims["exp"])
         except (IndexError, ValueError, TypeError, KeyError, RecursionError):
-            raise ValueError("the response is not a JSON Web Token with an expiry time") from None
+            if not self._is_from_file:
+                raise ValueError("the response is not a JSON Web Token with an expiry time") from None
+            if not _TOKEN.fullmatch(text):
+                raise ValueError("the file must contain one token, without spaces or quotes") from None
+            return BearerToken(text, -math.inf, math.inf)
         now_ms = self._now_ms()
         if expires_ms <= now_ms:
             raise ValueError("the token has expired")
@@ -142,7 +154,7 @@ class BearerSource:
         context = partial(issuer_context, sasl)
         if url.startswith("file:"):
             read = reader(url, sasl.read, context)
-            return lambda: read().decode("ascii", "replace").strip()
+            return lambda: read().decode("utf-8-sig", "replace").strip()
         scope = sasl.text(OAUTHBEARER, "sasl.oauthbearer.scope") or options.get("scope")
         form = {} if scope is None else {"scope": scope}
         headers = {"Content-Type": "application/x-www-form-urlencoded"}

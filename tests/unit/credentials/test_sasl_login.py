@@ -160,3 +160,18 @@ def test_tokens_of_a_file_are_read_again_in_time() -> None:
         source.token()
     with pytest.raises(CredentialsError, match="is not allowed"):
         BearerSource(SaslProperties(properties | {ALLOWED: "file:///run"}, read), lambda: now[0])
+
+
+def test_a_token_that_is_no_jwt_is_read_from_its_file_at_each_login() -> None:
+    files = {"/run/token": b"not a token"}
+    properties = {
+        "sasl.jaas.config": f"{OAUTHBEARER} required;",
+        URL: "file:///run/token",
+        ALLOWED: "file:///run/token",
+    }
+    source = BearerSource(SaslProperties(properties, files.__getitem__), lambda: 0)
+    with pytest.raises(AuthenticationError, match="must contain one token"):
+        source.token()
+    for content, token in ((b"\xef\xbb\xbfaHR0cHM6Ly9r_-\r\n", "aHR0cHM6Ly9r_-"), (b"a.b", "a.b"), (b"", "a.b")):
+        files["/run/token"] = content  # The file is empty for a moment while a script rewrites it.
+        assert source.token() == token
