@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from client.client import ANYONE, CONTROLLER, Client
-from client.errors import ClientError, check
+from client.errors import DENIED, ClientError, check
 from protocol.errors import ErrorCode
 from protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResponse
 
@@ -40,6 +40,7 @@ def describe_configs(
     synonyms: bool = False,
     to: int = ANYONE,
     skips_deleted: bool = False,
+    skips_denied: bool = False,
 ) -> dict[Resource, list[Entry]]:
     """Returns the settings of each resource, or only the settings named in `keys`.
 
@@ -47,6 +48,7 @@ def describe_configs(
 
     For topics, `to` chooses the broker to ask. The choice can matter: where a topic does not override a setting, the
     result has that broker's default. With `skips_deleted`, unknown topics are left out instead of causing an error.
+    With `skips_denied`, so are the resources whose settings the login may not read.
     """
     if not resources:
         return {}
@@ -63,6 +65,8 @@ def describe_configs(
         found: dict[Resource, list[Entry]] = {}
         for result in client.ask(request, DescribeConfigsResponse, owner).results:
             if skips_deleted and result.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+                continue
+            if skips_denied and result.error_code in DENIED:
                 continue
             resource = Resource(result.resource_type, result.resource_name)
             check(result.error_code, result.error_message, "describe-configs", **_names(resource))

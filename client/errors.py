@@ -7,6 +7,15 @@ from typing import Final
 from client.advice import command, start_advice
 from protocol.errors import ErrorCode
 
+DENIED: Final = frozenset(
+    {
+        ErrorCode.CLUSTER_AUTHORIZATION_FAILED,
+        ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+        ErrorCode.GROUP_AUTHORIZATION_FAILED,
+    }
+)
+"""The error codes for a missing permission on the cluster, a topic or a group."""
+
 
 class ClientError(Exception):
     """A request failed. The message names the request, the node and the cause."""

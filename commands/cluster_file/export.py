@@ -2,7 +2,7 @@
 
 The cluster may hold a setting, ACL or quota that a cluster file cannot express. To detect this, the export parses each
 entry as `barnabas apply` would. An entry that fails to parse, or that parses into something different, is left out with
-a warning.
+a warning. So is whatever the login may not read: a tenant of a shared cluster often sees only its own topics.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import re
 import shlex
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
 import yaml
 
@@ -33,7 +33,7 @@ from client.configs import (
     describe_broker_configs,
     describe_configs,
 )
-from client.errors import ClientError, UnsupportedApiError
+from client.errors import DENIED, ClientError, RefusedError, UnsupportedApiError
 from client.quotas import describe_quotas
 from client.schemas.registry import DEPTH_MAX, LATEST, Registry, Version
 from client.topics import all_topics
@@ -48,6 +48,8 @@ from config.restore_keys import RESTORE_KEYS, TAKE_OVER
 from protocol.acls import WILDCARD, ResourceType
 from protocol.internal_topics import INTERNAL_TOPICS
 from protocol.sasl.scram import MECHANISMS, MIN_ITERATIONS
+
+T = TypeVar("T")
 
 
 class _StoredSchema(NamedTuple):
@@ -68,9 +70,7 @@ class Exporter:
     def export(self) -> str:
         """Returns the YAML text of a cluster file that describes the cluster. Raises ClientError if a request fails."""
         client = self._client
-        cluster = self._config("cluster", "the cluster", describe_configs(client, [CLUSTER])[CLUSTER])
-        if cluster.get("min.insync.replicas") == 1 and not self._has_higher_static_minimum():
-            del cluster["min.insync.replicas"]  # A controller stores this default by itself.
+        cluster = self._if_permitted("the settings of the cluster", self._cluster)
         sections: dict[str, Callable[[], object]] = {
             "groups": lambda: dict(self._groups()),
             "users": lambda: dict(self._users()),
@@ -80,16 +80,34 @@ class Exporter:
         content = {
             "cluster": cluster and {"config": cluster},
             "topics": dict(self._topics()),
-            **client.map_by_key(lambda name: sections[name](), sections),
+            **client.map_by_key(lambda name: self._if_permitted(f"any {name}", sections[name]), sections),
         }
         self._number_references()
-        self._warn_of_other_settings()
+        self._if_permitted("any settings of brokers", self._warn_of_other_settings)
+        if self._registry is not None and (level := self._registry.level()) not in (None, "BACKWARD"):
+            self._warn(f"left out: the compatibility level {level} of the whole registry")
         if self._versions:
             self._warn(
                 "left out: schema ids and older versions. Another registry assigns other ids, so records that are "
                 "copied there unchanged are decoded with the wrong schema"
             )
         return yaml.dump(_filled(content), Dumper=_Dumper, sort_keys=False, allow_unicode=True, width=2**30)
+
+    def _if_permitted(self, what: str, read: Callable[[], T]) -> T | None:
+        """Returns the result of `read`. If the cluster denies it, warns that `what` is left out, and returns None."""
+        try:
+            return read()
+        except (RefusedError, UnsupportedApiError) as error:
+            if isinstance(error, RefusedError) and error.code not in DENIED:
+                raise
+            self._warn(f"left out: {what}. {error}")
+            return None
+
+    def _cluster(self) -> dict[str, object]:
+        cluster = self._config("cluster", "the cluster", describe_configs(self._client, [CLUSTER])[CLUSTER])
+        if cluster.get("min.insync.replicas") == 1 and not self._has_higher_static_minimum():
+            del cluster["min.insync.replicas"]  # A controller stores this default by itself.
+        return cluster
 
     def _has_higher_static_minimum(self) -> bool:
         """Whether some broker's server.properties sets min.insync.replicas above 1.
@@ -114,8 +132,6 @@ class Exporter:
         with suppress(UnsupportedApiError):
             if names := config_resources(self._client):
                 self._warn(f"left out: the client metrics subscriptions {some_of(names)}")
-        if self._registry is not None and (level := self._registry.level()) not in (None, "BACKWARD"):
-            self._warn(f"left out: the compatibility level {level} of the whole registry")
 
     def _config(self, kind: str, owner: str, entries: Iterable[Entry]) -> dict[str, object]:
         found: dict[str, object] = {}
@@ -133,11 +149,19 @@ class Exporter:
         topics = [each for each in all_topics(self._client) if not (each.is_internal or each.name in INTERNAL_TOPICS)]
         resources = [Resource(TOPIC, each.name) for each in topics]
         brokers = sorted(self._client.retry(self._client.view).nodes)
-        by_broker = self._client.map_by_key(lambda each: describe_configs(self._client, resources, to=each), brokers)
+        by_broker = self._client.map_by_key(
+            lambda each: describe_configs(self._client, resources, to=each, skips_denied=True), brokers
+        )
+        # A topic without its settings would be created with another retention.
+        denied = {each.name for each in resources if any(each not in found for found in by_broker.values())}
+        if denied:
+            self._warn(f"left out: the topics {', '.join(sorted(denied))}. No right to describe-configs on them")
+            topics = [each for each in topics if each.name not in denied]
         configs, inherited = by_broker[brokers[0]], InheritedSettings(by_broker)
         replicas = replica_counts(self._client, topics)
         broker = Resource(BROKER, str(brokers[0]))
-        default = describe_configs(self._client, [broker], keys=["default.replication.factor"])[broker]
+        defaults = describe_configs(self._client, [broker], keys=["default.replication.factor"], skips_denied=True)
+        is_default_single = broker in defaults and all(each.value == "1" for each in defaults[broker])
         subjects = set(self._registry.subjects()) if self._registry is not None else set()
         names = [name for topic in topics for end in SCHEMA_KEYS.values() if (name := topic.name + end) in subjects]
         self._read_schemas([(name, LATEST) for name in names])
@@ -147,7 +171,7 @@ class Exporter:
                 self._warn(f"left out: the replicas of topic {topic.name}, whose partitions have different numbers")
             content = {
                 "partitions": len(topic.partitions),
-                "replicas": None if others or (count == 1 and all(each.value == "1" for each in default)) else count,
+                "replicas": None if others or (count == 1 and is_default_single) else count,
                 "config": self._config("topic", f"topic {topic.name}", configs[Resource(TOPIC, topic.name)])
                 | {key: _scalar(text) for key, text in inherited.retention_of(topic).items()},
                 **{
@@ -213,7 +237,10 @@ class Exporter:
         except UnsupportedApiError:
             self._warn("left out: any settings of groups, which clusters before Kafka 4.1 cannot list")
             return
-        for resource, entries in sorted(describe_configs(self._client, [Resource(GROUP, n) for n in names]).items()):
+        found = describe_configs(self._client, [Resource(GROUP, name) for name in names], skips_denied=True)
+        if denied := [name for name in names if Resource(GROUP, name) not in found]:
+            self._warn(f"left out: the groups {', '.join(denied)}. No right to describe-configs on them")
+        for resource, entries in sorted(found.items()):
             if config := self._config("group", f"group {resource.name}", entries):
                 yield resource.name, {"config": config}
 

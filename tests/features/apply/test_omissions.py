@@ -8,6 +8,7 @@ from commands.cluster_file import access, history
 from commands.cluster_file.declarations import read_declarations
 from commands.cluster_file.document import COMMA_HINT, NOT_EXPANDED, FileError
 from tests.features.apply.support import WITH_ACLS, Target, rows
+from tests.support.waiting import wait_until
 
 SCHEMA = """topics: {orders: {value-schema: {text: '"int"', compatibility: BACKWARD}}}"""
 
@@ -52,6 +53,25 @@ def test_schemas_and_inherited_settings(target):
     done = target.commands.run(f"export{target.registry}")
     assert "schema ids" in done.errors and "max.message.bytes=5000000" in done.errors
     assert yaml.safe_load(done.out)["topics"]["orders"]["config"] == {"retention.ms": -1}
+
+
+@pytest.mark.extended
+def test_a_tenant_exports_what_it_may_read_and_learns_what_is_left_out(tmp_path):
+    with Broker(WITH_ACLS | {"super.users": "", "allow.everyone.if.no.acl.found": "true"}) as broker:
+        target = Target(broker.bootstrap_servers, tmp_path)
+        done = target.apply(
+            "topics: {orders: {partitions: 2, config: {retention.ms: 5000}}, secret: {partitions: 1}}\n"
+            "acls: [allow: User:ANONYMOUS describe topic secret, allow: User:ANONYMOUS cluster-action cluster]"
+        )
+        assert done.code == 0, done.errors
+        wait_until(lambda: target.commands.run("acl list").code != 0, "the ACLs apply")
+        done = target.commands.run("export --no-schemas")
+    assert done.code == 0, done.errors
+    assert yaml.safe_load(done.out) == {
+        "topics": {"orders": {"partitions": 2, "replicas": 1, "config": {"retention.ms": 5000}}}
+    }
+    for part in ("the settings of the cluster", "the topics secret", "any users", "any acls", "any quotas"):
+        assert f"left out: {part}. No right to" in done.errors
 
 
 @pytest.mark.long
