@@ -50,8 +50,12 @@ def sections(results: Results) -> list[Section]:
     others = [row for row in ROWS if row is not STREAMS and row not in _WITH_OWN_TABLE]
     for name, rows in ("streams", [STREAMS]), ("clients", others), *((row.name, [row]) for row in _WITH_OWN_TABLE):
         if measured := [row for row in rows if row.name in results]:
-            page = PERFORMANCE if name in ("clients", TOOL_ROWS[0].name) else FURTHER_RESULTS
-            found.append(Section(page, name, _table(results, measured)))
+            table = _table(results, measured)
+            conditions = describe_conditions([results.conditions(row.name) for row in measured])
+            if name in ("clients", TOOL_ROWS[0].name):
+                found.append(Section(PERFORMANCE, name, table, conditions))
+            else:
+                found.append(Section(FURTHER_RESULTS, name, f"{table}\n\n{wrap(conditions)}"))
     return [*found, comparison(results, Results(FLEET_DATA))]
 
 
@@ -107,7 +111,7 @@ def _table(results: Results, rows: Sequence[Row]) -> str:
             ours, theirs = (median_and_spread(results.rounds(row.name, each, name)) for each in ("barnabas", "kafka"))
             title = name if row is STREAMS or row in _WITH_OWN_TABLE else f"{row.name}: {name}"
             lines.append(f"| {title} | {row.figures[name].unit} | {ours} | {theirs} | {ratio:.2f} |")
-    return "\n".join(lines) + "\n\n" + wrap(describe_conditions([results.conditions(row.name) for row in rows]))
+    return "\n".join(lines)
 
 
 def _ratio(results: Results, row: Row, figure: str) -> float:

@@ -9,6 +9,9 @@ from typing import Final, NamedTuple
 
 ROOT: Final = Path(__file__).resolve().parents[1]
 PERFORMANCE: Final = Path("docs/reference/performance.md")
+METHOD: Final = Path("bench/METHOD.md")
+"""The page with the date, commit and load average of each table of the manual."""
+FLEET: Final = Path("bench/FLEET.md")
 FURTHER_RESULTS: Final = Path("bench/RESULTS.md")
 """The page for tables that a release does not measure again."""
 NOT_MEASURED: Final = "This has not been measured yet."
@@ -19,6 +22,12 @@ class Section(NamedTuple):
     """Relative to the repository's root."""
     name: str
     text: str
+    conditions: str | None = None
+    """For a table of the manual: how it was measured. This goes into the section of the same name in `METHOD`."""
+
+    def parts(self) -> list[Section]:
+        """Returns a section for each page that this one changes."""
+        return [self] if self.conditions is None else [self, Section(METHOD, self.name, wrap(self.conditions))]
 
     def applied(self, root: Path = ROOT) -> str:
         """Returns the page's text with this section in it."""
@@ -29,7 +38,8 @@ class Section(NamedTuple):
         return f"{page[: found.start(1)]}\n{self.text}\n\n{page[found.end(1) :]}"
 
     def write(self, root: Path = ROOT) -> None:
-        (root / self.page).write_text(self.applied(root))
+        for part in self.parts():
+            (root / part.page).write_text(part.applied(root))
 
 
 def wrap(text: str) -> str:

@@ -20,7 +20,7 @@ from typing import Final
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer
 
-from bench.pages import NOT_MEASURED, PERFORMANCE, ROOT, Section, wrap
+from bench.pages import FURTHER_RESULTS, NOT_MEASURED, ROOT, Section, wrap
 from bench.results import Conditions, Results, describe_conditions
 from commands.setup.services import PROGRAM
 from tests.support.launcher import NodeFailedError, ServerProcess
@@ -123,10 +123,10 @@ def count_failures(count: int, jobs: int, directory: Path, failures: Path) -> in
 
 def section(results: Results) -> Section:
     if ROW not in results:
-        return Section(PERFORMANCE, ROW, NOT_MEASURED)
+        return Section(FURTHER_RESULTS, ROW, NOT_MEASURED)
     count, jobs, failed = (int(results.median(ROW, "barnabas", name)) for name in ("starts", "jobs", "failed"))
     sentence = f"**Of {count:,} starts, {f'{failed:,}' if failed else 'none'} failed.** They ran {jobs} at a time."
-    return Section(PERFORMANCE, ROW, wrap(f"{sentence} {describe_conditions([results.conditions(ROW)])}"))
+    return Section(FURTHER_RESULTS, ROW, wrap(f"{sentence} {describe_conditions([results.conditions(ROW)])}"))
 
 
 def main(arguments: list[str] | None = None) -> int:

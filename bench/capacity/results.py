@@ -135,7 +135,7 @@ def sections(results: Results) -> list[Section]:
     table = _row_table(warmed_up(results))
     return [
         Section(PERFORMANCE, "capacity", f"{wrap(_headline(results))}\n\n{_group_table(warmed_up(results))}"),
-        Section(PERFORMANCE, "slower", f"{_slower_table(results)}\n\n{_conditions(results)}"),
+        Section(PERFORMANCE, "slower", _slower_table(results)),
         Section(PAGE, "rows", f"{table}\n\n{wrap(_summary_line(results))}\n\n{_conditions(results)}"),
     ]
 
@@ -221,9 +221,10 @@ def _conditions(results: Results) -> str:
     largest = max(runs.values(), key=len)
     return "\n\n".join(
         wrap(
-            f"{'Measured' if names is largest else '; '.join(names) + ': measured'} on {run.date} UTC at commit "
-            f"{run.commit}, with Python {run.python} on {run.cores} cores: {run.rounds} rounds of {run.scale} s. "
+            f"Measured on {run.date} UTC at commit {run.commit}, "
+            f"with Python {run.python} on {run.cores} cores: {run.rounds} rounds of {run.scale} s. "
             f"The load average before the run was {run.load}.{describe_earlier_method(results[name] for name in names)}"
+            + ("" if names is largest else f" That run measured these rows: {'; '.join(names)}.")
         )
         for run, names in sorted(runs.items(), key=lambda item: -len(item[1]))
     )

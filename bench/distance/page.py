@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Final
 
-from bench.pages import NOT_MEASURED, ROOT, Section, wrap
+from bench.pages import NOT_MEASURED, ROOT, Section
 from bench.results import Results, describe_conditions, median_and_spread
 
 DATA: Final = ROOT / "bench/distance.json"
@@ -28,4 +28,4 @@ def section(results: Results) -> Section:
     for figure in max(measured.values(), key=len):
         cells = (median_and_spread(each[figure]) if figure in each else "" for each in measured.values())
         lines.append(f"| {figure} | {' | '.join(cells)} |")
-    return Section(PAGE, NAME, "\n".join(lines) + "\n\n" + wrap(describe_conditions([conditions])))
+    return Section(PAGE, NAME, "\n".join(lines), describe_conditions([conditions]))

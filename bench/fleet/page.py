@@ -1,4 +1,4 @@
-"""Generates the sections of the manual's pages on performance and limits that show the scenarios' stored results."""
+"""Generates the sections of the manual and of bench/FLEET.md that show the scenarios' stored results."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Final
 from bench.comparison import BARNABAS, CONTROL, KAFKA, ByServer, compare, format_percent
 from bench.fleet import figures
 from bench.fleet.scenarios import SCENARIOS, STEPS
-from bench.pages import NOT_MEASURED, PERFORMANCE, ROOT, Section, wrap
+from bench.pages import FLEET, NOT_MEASURED, PERFORMANCE, ROOT, Section, wrap
 from bench.results import Results, Rounds, describe_conditions, median_and_spread, server_title, three_digits
 
 DATA: Final = ROOT / "bench/fleet.json"
@@ -18,6 +18,7 @@ LIMITS: Final = Path("docs/run/limits.md")
 PLANNED_SHARE: Final = 2 / 3
 """Two nodes must be able to carry the load of three."""
 
+_IN_MANUAL: Final = (figures.STEADY, figures.CORE)
 _LOAD: Final = (figures.PARTITION_COUNT, figures.CONNECTIONS, figures.REQUESTS, figures.WRITTEN, figures.READ)
 _TAILS: Final = (figures.WRITE_P99, figures.COMMIT_P99)
 _SHOWN: Final = {
@@ -49,11 +50,7 @@ _EARLIER_METHODS: Final = {
 
 
 def sections(results: Results) -> list[Section]:
-    found = [
-        Section(PERFORMANCE, f"fleet, {name}", _describe_scenario(results, name) if name in results else NOT_MEASURED)
-        for name in SCENARIOS
-    ]
-    return [*found, Section(LIMITS, "sizing", _describe_sizing(results))]
+    return [*(_section(results, name) for name in SCENARIOS), Section(LIMITS, "sizing", _describe_sizing(results))]
 
 
 def by_server(columns: Mapping[str, Rounds], figure: str) -> ByServer:
@@ -81,6 +78,21 @@ def _format_cell(name: str, values: Sequence[float]) -> str:
     return three_digits(median(values)) if is_plain else median_and_spread(values)
 
 
+def _section(results: Results, scenario: str) -> Section:
+    page, name = PERFORMANCE if scenario in _IN_MANUAL else FLEET, f"fleet, {scenario}"
+    if scenario not in results:
+        return Section(page, name, NOT_MEASURED)
+    text, conditions = _describe_scenario(results, scenario), describe_conditions([results.conditions(scenario)])
+    if scenario == figures.STEADY and CONTROL in (columns := results.measured(scenario)):
+        spread = format_percent(compare(by_server(columns, figures.CPU), KAFKA).spread)
+        conditions += (
+            f" {len(columns)} servers ran at the same time. The control's spread was {spread} for the CPU time."
+        )
+    return (
+        Section(page, name, f"{text}\n\n{wrap(conditions)}") if page == FLEET else Section(page, name, text, conditions)
+    )
+
+
 def _describe_scenario(results: Results, scenario: str) -> str:
     conditions, columns = results.conditions(scenario), results.measured(scenario)
     if scenario == figures.STEADY:
@@ -92,10 +104,9 @@ def _describe_scenario(results: Results, scenario: str) -> str:
         parts.append(wrap(_describe_steps(results)))
     elif scenario == figures.PARTITIONS:
         parts.append(_describe_backup(results))
-    note = describe_conditions([conditions])
     if scenario in _EARLIER_METHODS and figures.SERVERS not in next(iter(columns.values())):
-        note += f" {_EARLIER_METHODS[scenario]}"
-    return "\n\n".join((*parts, wrap(note)))
+        parts.append(wrap(_EARLIER_METHODS[scenario]))
+    return "\n\n".join(parts)
 
 
 def _describe_steady(columns: Mapping[str, Rounds], kafka_title: str) -> list[str]:
@@ -109,13 +120,8 @@ def _describe_steady(columns: Mapping[str, Rounds], kafka_title: str) -> list[st
             if name in figures.TAILS:
                 continue
         lines.append(_format_line(name, [*cells, "" if comparison is None else comparison.format()]))
-    if CONTROL not in columns:
-        return ["\n".join(lines)]
-    spread = format_percent(compare(by_server(columns, figures.CPU), KAFKA).spread)
-    note = f"{len(columns)} servers ran at the same time. The control's spread was {spread} for the CPU time."
-    if noisy:
-        note += f" These figures were too noisy to compare: {'; '.join(noisy)}."
-    return ["\n".join(lines), wrap(note)]
+    notes = [wrap(f"These figures were too noisy to compare: {'; '.join(noisy)}.")] if noisy else []
+    return ["\n".join(lines), *notes]
 
 
 def _describe_backup(results: Results) -> str:

@@ -213,4 +213,5 @@ def test_the_pages_show_the_stored_results():
     measured.append(distance_page.section(Results(distance_page.DATA)))
     measured.append(transaction_syncs.section(Results(transaction_syncs.DATA)))
     for section in *results.sections(results.load()), *measured:
-        assert section.applied() == (ROOT / section.page).read_text(), (section.page, section.name)
+        for part in section.parts():
+            assert part.applied() == (ROOT / part.page).read_text(), (part.page, part.name)
