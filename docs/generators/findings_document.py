@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from pathlib import Path
 from typing import Final
 
@@ -10,7 +9,6 @@ from admin.diagnosis.findings.safeguards import REMEDIES
 from admin.diagnosis.kinds import ADVERTISED, BOOTSTRAP, KINDS, SAFEGUARDS, Area, Kind
 
 DOCUMENT: Final = Path(__file__).resolve().parents[2] / "docs/reference/findings.md"
-_SAFEGUARDS_PAGE: Final = DOCUMENT.parents[1] / "fix/safeguards.md"
 
 _HEAD: Final = """\
 # All findings
@@ -33,6 +31,45 @@ critical. `advertised-` is about an address that a broker gives its clients, and
 | kinds | the address cannot be used, because |
 |---|---|
 """
+_SAFEGUARDS: Final = {
+    "setting-unusable": "A stored setting is invalid on this node. It is ignored. If it governs deletion, nothing is "
+    "deleted.",
+    "retention-paused": "`barnabas.retention.paused` is set, as after a [repair](../fix/repair.md) that may have lost "
+    "settings. Nothing is deleted or compacted.",
+    "backup-expiry-stopped": "An old backup point is damaged, or the store refuses deletions. Old points stay.",
+    "backup-store-replaced": "The backup's URL leads to an emptied or different store. The backup continues there. "
+    "Tiered segments, which the old backup may need, are kept for one backup window (24 hours).",
+    "tiered-store-replaced": "The tiering URL leads to [another store](../run/tiering.md#the-wrong-store). Nothing is "
+    "copied or deleted.",
+    "clock-stepped": "The clock jumped forward by over five minutes. Retention ignores the jump for an hour, so that "
+    "you can correct the clock.",
+    "segment-damaged": "No replica can fill [a hole](../fix/repair.md#a-hole-that-stays). Reads stop there.",
+    "records-missing": "No replica can fill [a hole](../fix/repair.md#a-hole-that-stays). Reads stop there, unless the "
+    "partition has already continued without the records.",
+    "scrub-incomplete": "The scrubber could not read a segment, for example for lack of permission. The other segments "
+    "are checked. It ends when a pass reads the whole log.",
+    "leftover-segment": "[An earlier copy](../fix/repair.md#copying-a-directory) had left a segment in a log's folder. "
+    "It is kept as `leftover-*`, and not served.",
+    "replicas-differ": "Two replicas have different intact records at one offset. Nothing overwrites, compacts or "
+    "tiers either, so the log grows until you [keep one side](../fix/repair.md#replicas-with-different-records).",
+    "disk-failing": "A directory is damaged repeatedly. Repairs pause for a day.",
+    "tombstones-kept": "A compacted replica has long been out of sync. Compaction keeps tombstones and transaction "
+    "markers, so that this replica still learns of them.",
+    "remote-copy-unreadable": "The broker cannot read a segment's remote copy. The local segment stays.",
+    "tiering-off-unconfirmed": "Tiering was turned off for a topic, but `remote.log.delete.on.disable` does not "
+    "confirm that its remote records may go. Remote segments stay.",
+    "remote-segments-missing": "No remote segment is recorded for some offsets, or [an accepted "
+    "store](../run/tiering.md#the-wrong-store) lacks them. Reads stop there.",
+    "remote-segments-unreferenced": "An unclean election discarded tiered records. They stay for `retention.ms`.",
+    "remote-segments-shared": "[Another cluster](../internals/backup.md#tiered-topics) was restored from this one's "
+    "backup, and uses the same tiered segments. Remote segments stay.",
+    "foreign-folder": "A folder is named like a partition, but holds other files. It is left alone.",
+    "log-folder-taken": "A foreign folder has the name that a replica needs. The replica is offline.",
+    "log-missing": "A log's directory is offline or gone. The replica is offline, rather than created empty.",
+    "stray-log": "A log was set aside: it is no replica of this broker, or another copy has replaced it. Its folder is "
+    "renamed to end in `-stray`; its [records can be recovered](../fix/repair.md#records-of-a-stray-log).",
+}
+"""The cause and the effect of each safeguard."""
 
 
 def findings_document() -> str:
@@ -50,11 +87,7 @@ def _format_area(area: Area) -> list[str]:
 
 
 def _format_safeguards() -> list[str]:
-    # That page's links to its own folder must work from this one.
-    text = re.sub(r"\]\((?=[\w-]+\.md)", "](../fix/", _SAFEGUARDS_PAGE.read_text())
-    rows = re.findall(r"^\| (`.+?`) \| (.+?) \|", text, re.MULTILINE)
-    causes = {name.strip("`"): cause for names, cause in rows for name in names.split(", ")}
-    return [_format_row(kind, REMEDIES[reason][0].value, causes[reason]) for reason, kind in SAFEGUARDS.items()]
+    return [_format_row(kind, REMEDIES[reason][0].value, _SAFEGUARDS[reason]) for reason, kind in SAFEGUARDS.items()]
 
 
 def _format_row(kind: Kind, severity: str, meaning: str) -> str:

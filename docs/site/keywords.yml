@@ -27,8 +27,8 @@ develop/commands: command line tool
 develop/commands#profiles: switch between clusters, save connection settings, context
 develop/topics#create-a-topic: new topic, auto-create, channel, stream
 develop/topics#allow-larger-messages: maximum message size, size limit, big payload or file
-develop/topics#list-topics-and-see-their-size: describe a topic, disk usage of a topic, count its messages
-develop/topics#change-how-long-messages-are-kept: retention.ms, keep data for days, weeks or months, set the retention period, delete messages automatically
+develop/topics#list-topics-and-see-their-size: describe a topic, disk usage of a topic, how much disk each topic is using, count its messages
+develop/topics#change-how-long-messages-are-kept: retention.ms, keep data for days, weeks or months, set the retention period, keep forever, never throw messages away, delete messages automatically
 develop/topics#delete-old-messages-or-empty-a-topic: purge a topic, clear all data, delete a single message
 develop/groups#list-groups-and-check-their-lag: consumer lag, how far behind, current offset, who is consuming
 develop/groups#reset-offsets-to-read-messages-again: consume from the beginning, replay from a timestamp

@@ -32,6 +32,8 @@ MESSAGES = {
 TASKS = {
     "increase partitions": "develop/topics",
     "purging events": "develop/topics",
+    "never throw messages away": "develop/topics",
+    "how much disk is each topic using": "develop/topics",
     "web ui": "develop/console",
     "add a login for my app": "develop/clients",
     "how do I rewind a subscriber": "develop/groups",

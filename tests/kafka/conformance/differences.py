@@ -124,7 +124,8 @@ DIFFERENCES: tuple[Difference, ...] = (
         "IncrementalAlterConfigs",
         "every_key_of_the_broker_that_can_change",
         r"\('listeners', 3, '1'\)",
-        "APPEND and SUBTRACT change the value in force, even an inherited one, and ignore whitespace in the list.",
+        "APPEND and SUBTRACT begin with an inherited value, and ignore whitespace in the list. For a topic, a default "
+        "from a properties file is that of the active controller's file.",
         "Apache Kafka begins with the built-in default, and subtracts nothing from `compact, delete`.",
         kafka=is_(42),
         here=is_(0),
