@@ -20,5 +20,9 @@ def blocks(page: str, title: str, language: str) -> list[str]:
     return re.findall(rf"^ *```{language}\n(.*?)^ *```", section(page, title), re.M | re.S)
 
 
+def readme_blocks(language: str) -> list[str]:
+    return re.findall(rf"^```{language}\n(.*?)^```", (ROOT / "README.md").read_text(), re.M | re.S)
+
+
 def properties(block: str) -> dict[str, str]:
     return dict(line.split("=", 1) for line in block.splitlines() if line and not line.startswith("#"))

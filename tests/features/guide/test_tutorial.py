@@ -1,13 +1,24 @@
-"""Follows docs/start/tutorial.md from its second step on. tests/packaging covers the installation."""
+"""Follows the README's start and docs/start/tutorial.md. tests/packaging covers the installation and Compose."""
 
 import re
+import shlex
 from urllib.request import urlopen
 
 import pytest
 
+from ops.release.readme_commands import parse_quick_start
 from tests.support.launcher import ROOT
+from tests.support.manual import readme_blocks
 
 pytestmark = pytest.mark.extended
+
+
+def test_the_start_of_the_readme(shell):
+    quick_start = parse_quick_start((ROOT / "README.md").read_text())
+    assert quick_start.value in [shell.run(each).stdout for each in quick_start.commands][-1]
+    [program] = readme_blocks("python")
+    shell.run(shlex.join(["python", "-c", program]))
+    assert "from Python" in shell.run(quick_start.commands[-1]).stdout
 
 
 def test_the_tutorial(shell):
