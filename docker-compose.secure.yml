@@ -11,9 +11,6 @@
 name: barnabas-secure
 
 x-image: &image
-  build:
-    context: .
-    args: {PYTHON_IMAGE: "${PYTHON_IMAGE:-python:3.11-slim-bookworm}"}
   image: ${BARNABAS_IMAGE:-barnabas}
   # A missing image is built. Without this line, Compose would first ask a public registry for that name.
   pull_policy: never
@@ -65,8 +62,13 @@ x-cluster: &cluster
   BARNABAS_COMMAND_CONFIG: /etc/kafka/secrets/admin.properties
 
 services:
+  # Only this service builds the image, because builds of one name fail if they end at the same moment. All others
+  # depend on it.
   certificates:
     <<: *image
+    build:
+      context: .
+      args: {PYTHON_IMAGE: "${PYTHON_IMAGE:-python:3.11-slim-bookworm}"}
     command: [sh, /secrets.sh, /etc/kafka/secrets, app]
     environment:
       AUTHORITY: /var/lib/barnabas/data

@@ -6,6 +6,17 @@
 # Ports are opened on this host only.
 name: barnabas-tiered
 
+x-image: &image
+  image: ${BARNABAS_IMAGE:-barnabas}
+  # A missing image is built. Without this line, Compose would first ask a public registry for that name.
+  pull_policy: never
+  restart: unless-stopped
+  stop_grace_period: 60s
+  read_only: true
+  tmpfs: [/tmp]
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+
 services:
   s3:
     image: ${S3_IMAGE:-versity/versitygw:v1.8.0}
@@ -32,19 +43,12 @@ services:
       ROOT_SECRET_KEY: ${S3_SECRET_KEY:-barnabas-example}
     volumes: ["s3:/data"]
 
-  node: &node
+  # Only this service builds the image, because builds of one name fail if they end at the same moment.
+  node:
+    <<: *image
     build:
       context: .
       args: {PYTHON_IMAGE: "${PYTHON_IMAGE:-python:3.11-slim-bookworm}"}
-    image: ${BARNABAS_IMAGE:-barnabas}
-    # A missing image is built. Without this line, Compose would first ask a public registry for that name.
-    pull_policy: never
-    restart: unless-stopped
-    stop_grace_period: 60s
-    read_only: true
-    tmpfs: [/tmp]
-    cap_drop: [ALL]
-    security_opt: ["no-new-privileges:true"]
     # So that `up` fails if the S3 server refuses its volume.
     depends_on: {s3: {condition: service_healthy}}
     environment:
@@ -77,8 +81,9 @@ services:
 
   # Optional: sends a message when something is wrong (docs/run/watch.md). Set a receiver in .env, and add `--profile watch`.
   watch:
-    <<: *node
+    <<: *image
     profiles: [watch]
+    depends_on: [node]
     init: true
     hostname: watch
     command: [barnabas, doctor, --watch, --table]
@@ -88,8 +93,6 @@ services:
       BARNABAS_WATCH_NOTIFY: ${BARNABAS_WATCH_NOTIFY:-}
       BARNABAS_WATCH_WEBHOOK: ${BARNABAS_WATCH_WEBHOOK:-}
       BARNABAS_WATCH_PING: ${BARNABAS_WATCH_PING:-}
-    ports: []
-    volumes: []
 
 volumes:
   s3: {}

@@ -21,6 +21,7 @@ import yaml
 
 from commands.kafka.names import TOOL_NAMES
 from config.properties import load_node_config
+from tests.support.manual import PAGES
 from tests.support.waiting import DEADLINE_S
 
 pytestmark = pytest.mark.extended
@@ -161,9 +162,25 @@ def test_the_image_installs_only_what_the_lock_file_names() -> None:
 
 
 @pytest.mark.parametrize("file", sorted(ROOT.glob("docker-compose*.yml")), ids=lambda each: each.name)
-def test_no_registry_is_asked_for_the_image_that_a_file_builds(file) -> None:
-    services = yaml.safe_load(file.read_text())["services"].values()
-    assert {each.get("pull_policy") for each in services if "build" in each} == {"never"}
+def test_one_service_builds_the_image_for_all_and_no_registry_is_asked(file) -> None:
+    services = yaml.safe_load(file.read_text())["services"]
+    [builder] = [name for name, each in services.items() if "build" in each]
+
+    def starts_builder(name):
+        return name == builder or any(map(starts_builder, services[name].get("depends_on", ())))
+
+    users = [name for name, each in services.items() if "BARNABAS_IMAGE" in each["image"]]
+    assert builder in users and len(users) > 1
+    assert [name for name in users if not starts_builder(name) or services[name]["pull_policy"] != "never"] == []
+
+
+def test_no_recipe_of_the_manual_builds_an_image_twice() -> None:
+    texts = [each for page in PAGES.values() for each in re.findall(r"```yaml\n(.*?)```", page.read_text(), re.DOTALL)]
+    recipes = [yaml.safe_load(each)["services"] for each in texts if re.search("^services:$", each, re.MULTILINE)]
+    assert recipes
+    for services in recipes:
+        built = [each.get("image", name) for name, each in services.items() if "build" in each]
+        assert len(built) == len(set(built)), services
 
 
 def test_the_image_runs_without_privileges() -> None:

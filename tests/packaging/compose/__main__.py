@@ -1,5 +1,6 @@
 """`make compose-test`, or `python -m tests.packaging.compose [PART]...`, which runs those checks whose names begin so.
 
+    first-up        each Compose file without its image, and the README's commands for the cluster
     cluster         docker-compose.yml: three nodes and Prometheus, each killed under load
     secure          docker-compose.secure.yml: its user gets in, and nobody else
     recipes         the recipes of docs/start/containers.md for one node, and the advice of `doctor`
@@ -22,7 +23,18 @@ import sys
 import time
 import traceback
 
-from tests.packaging.compose import cluster, discovery, files, recipes, restore, secure, testcontainers, tiered, volumes
+from tests.packaging.compose import (
+    cluster,
+    discovery,
+    files,
+    first_up,
+    recipes,
+    restore,
+    secure,
+    testcontainers,
+    tiered,
+    volumes,
+)
 from tests.packaging.compose.engine import IMAGE, Check, chosen, docker, say
 
 
@@ -37,6 +49,7 @@ def main() -> int:
     parser.add_argument("--keep", action="store_true", help="leave what was started running")
     options = parser.parse_args()
     all_checks = [
+        *first_up.checks(grafana=options.grafana),
         cluster.check(grafana=options.grafana, keep=options.keep),
         secure.check(keep=options.keep),
         *recipes.checks(),
@@ -53,7 +66,7 @@ def main() -> int:
         return 0
     if not options.no_build:
         say("building ...")
-        docker("compose", "build", "--quiet", "node1")
+        docker("compose", "build", "--quiet")
     failed = [check.name for check in checks if not passes(check)]
     say(f"failed: {', '.join(failed)}" if failed else f"all is as it should be: {len(checks)} checks")
     return 1 if failed else 0

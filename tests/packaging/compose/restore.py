@@ -46,14 +46,14 @@ def check(*, keep: bool) -> Check:
 
 
 def _file_with_backup(directory: Path) -> Path:
-    """Writes a copy of docker-compose.yml with only the nodes, which back up to a folder of the host."""
+    """Writes a copy of docker-compose.yml without monitoring, whose nodes back up to a folder of the host."""
     store = directory / "store"
     store.mkdir()
     store.chmod(0o777)
     content = yaml.safe_load((ROOT / "docker-compose.yml").read_text())
-    content["services"] = {name: content["services"][name] for name in NODES}
-    for service in content["services"].values():
-        del service["build"]
+    content["services"] = {name: content["services"][name] for name in ("tools", *NODES)}
+    del content["services"]["tools"]["build"]
+    for service in map(content["services"].get, NODES):
         service["environment"]["KAFKA_BARNABAS_BACKUP_URL"] = "file:///backup"
         service["volumes"].append(f"{store}:/backup")
     file = directory / "compose.json"
