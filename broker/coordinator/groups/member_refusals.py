@@ -12,6 +12,7 @@ forgotten once the group admits a client with the same settings as the rejected 
 from __future__ import annotations
 
 import logging
+from collections import deque
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final, Protocol, TypeVar, cast
 
@@ -22,7 +23,7 @@ from broker.coordinator.groups.classic.members import CONSUMER_PROTOCOL_TYPE
 from broker.coordinator.groups.group import ClientInfo, Group, GroupType
 from broker.coordinator.groups.settings import GroupSettings
 from broker.environment.environment import Clock
-from broker.environment.refusals import RefusalTable
+from broker.environment.refusals import ROWS_PER_KIND, RefusalTable
 from common.log_throttle import LogThrottle
 from protocol.errors import ApiError, ErrorCode
 from protocol.extensions.member_refusals import MemberCause, explain_member_refusal
@@ -94,11 +95,24 @@ class MemberRefusals:
         self._clock = clock
         self._find_group = find_group
         self._throttle = LogThrottle(LOG_PERIOD_S)
+        self._rejected_ids: deque[str] = deque(maxlen=ROWS_PER_KIND)
+        """The latest classic clients that were rejected for their assignors after they had received a member id."""
 
     def on_classic_join(self, client: ClientInfo, request: JoinGroupRequest, error: int) -> None:
-        """Records that a JoinGroup request was rejected, or that it admitted a new member."""
-        if not error and request.member_id:
-            return
+        """Records that a JoinGroup request was rejected, or that it admitted a client.
+
+        aiokafka joins with its first assignor alone, and adds the next after each rejection, also when it rejoins. So
+        the rejection of a current member means nothing. And a member that merely rejoins clears no report, because the
+        rejected client may be another one.
+        """
+        if request.member_id and error == ErrorCode.INCONSISTENT_GROUP_PROTOCOL:
+            if request.member_id in getattr(self._find_group(request.group_id), "members", ()):
+                return
+            self._rejected_ids.append(request.member_id)
+        elif request.member_id and not error:
+            if request.member_id not in self._rejected_ids:
+                return
+            self._rejected_ids.remove(request.member_id)
         applicant = Applicant(
             client,
             request.group_id,

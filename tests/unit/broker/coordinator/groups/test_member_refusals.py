@@ -19,6 +19,7 @@ from tests.unit.broker.coordinator.groups.consumer.member import Member
 from tests.unit.broker.coordinator.groups.streams import member as streams
 
 STICKY = (("cooperative-sticky", subscription("t")),)
+BOTH = (*STICKY, *consumer("t"))
 HOUR_MS = 3_600_000
 
 
@@ -189,8 +190,42 @@ async def test_a_rejection_is_forgotten_once_the_member_has_added_an_assignor_of
     other_assignor(bench)
     bench.join(protocols=consumer("t"))  # This may be any other instance.
     assert findings(bench) == ["member-rejected-recently"]
-    bench.join(protocols=(*STICKY, *consumer("t")))
+    bench.join(protocols=BOTH)
     assert rows(bench) == []
+
+
+@pytest.mark.parametrize("is_mixed", [False, True])
+async def test_a_member_that_rejoins_with_its_first_assignor_alone_is_not_reported(is_mixed, caplog) -> None:
+    bench = await started()
+    if is_mixed:
+        Member(bench, "a", "t").heartbeat()
+    bench.join_known(protocols=consumer("t"))
+    member = now(bench.join(protocols=BOTH)).member_id
+    bench.join(member, protocols=BOTH)
+    with caplog.at_level(logging.INFO):
+        assert now(bench.join(member, protocols=STICKY)).error_code == ErrorCode.INCONSISTENT_GROUP_PROTOCOL
+    assert rows(bench) == [] and " rejected " not in caplog.text
+
+
+async def test_a_client_that_is_rejected_after_it_got_its_id_is_reported_until_it_has_joined() -> None:
+    bench = await started()
+    late = now(bench.join(protocols=STICKY)).member_id
+    (first,), _ = bench.stable(protocols=consumer("t"))
+    bench.join(late, protocols=STICKY)
+    assert findings(bench) == ["member-rejected-recently"]
+    joined = bench.join(late, protocols=BOTH)
+    bench.join(first, protocols=consumer("t"))
+    assert not now(joined).error_code and rows(bench) == []
+
+
+async def test_a_rebalance_does_not_hide_the_rejection_of_another_client() -> None:
+    bench = await started()
+    (first,), _ = bench.stable(protocols=consumer("t"))
+    second = now(bench.join(protocols=BOTH)).member_id
+    joined = bench.join(second, protocols=BOTH)
+    bench.join(protocols=STICKY)
+    bench.join(first, protocols=consumer("t"))
+    assert not now(joined).error_code and findings(bench) == ["member-rejected-recently"]
 
 
 async def test_only_a_rejection_that_keeps_recurring_is_described_in_the_present_tense() -> None:
