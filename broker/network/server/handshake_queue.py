@@ -12,8 +12,9 @@ Each would reach the front just before its timeout, and give up in the middle of
 has waited for `OVERLOAD_AFTER_S`, the newest client goes first. One step in `OLDEST_EVERY` still goes to the oldest
 client, so that a patient client cannot starve.
 
-A client has ten seconds for its TLS handshake and another ten for SASL. The time that it waits for the node does not
-count. Kafka has no such limit, apart from `connections.max.idle.ms`.
+A client has a minute for its TLS handshake and another for SASL, because a Java consumer advances its login only inside
+`poll()`. It has only ten seconds if it has sent nothing, or while unfinished logins may keep other clients out. The
+time that it waits for the node does not count. Kafka has no such limit, apart from `connections.max.idle.ms`.
 """
 
 from __future__ import annotations
@@ -34,12 +35,15 @@ least `TURN_S`. A busy node has few iterations per second, so with a fixed time 
 """
 OVERLOAD_AFTER_S: Final = 1.0
 OLDEST_EVERY: Final = 4
-AUTHENTICATION_TIMEOUT_S: Final = 10.0
+AUTHENTICATION_TIMEOUT_S: Final = 60.0
+SHORT_TIMEOUT_S: Final = 10.0
 
 Step = Callable[[], None]
 
 
 class PendingConnection(Protocol):
+    has_begun_login: bool
+
     @property
     def is_kept_waiting(self) -> bool:
         """Whether the server is delaying the connection, because it is busy or at its connection limit."""
@@ -71,9 +75,8 @@ class HandshakeQueue:
         """The non-empty queues of new handshakes, in the order in which they are served."""
         self._begun_steps: deque[Step] = deque()
         self._is_scheduled = False
-        self._left_s: dict[PendingConnection, float] = {}
-        """The seconds that each connection has left to finish its current phase of authentication: the TLS handshake or
-        SASL."""
+        self._spent_s: dict[PendingConnection, float] = {}
+        """The seconds that each connection has spent on its current phase of authentication: TLS or SASL."""
 
     def step(self, step: Step, queue_key: Hashable = None, *, has_begun: bool = False) -> None:
         """Queues `step`, a function that runs the next step of a TLS handshake. `has_begun` means that this node has
@@ -135,18 +138,24 @@ class HandshakeQueue:
 
     def begin(self, connection: PendingConnection) -> None:
         """Starts the timeout of a connection's next phase: the TLS handshake or SASL."""
-        self._left_s[connection] = AUTHENTICATION_TIMEOUT_S
+        self._spent_s[connection] = 0.0
 
     def done(self, connection: PendingConnection) -> None:
-        self._left_s.pop(connection, None)
+        self._spent_s.pop(connection, None)
 
-    def tick(self, elapsed_s: float) -> None:
+    def tick(self, elapsed_s: float, *, is_crowded: bool) -> None:
         """Counts the elapsed time against each connection's authentication timeout, and rejects the connections that
         have timed out. A connection's timeout is paused while the server keeps that connection waiting.
+
+        `is_crowded` says whether other clients lack the connection slots or the memory that unfinished logins hold.
         """
-        for connection in self._left_s:
+        overdue = []
+        for connection in self._spent_s:
             if not connection.is_kept_waiting:
-                self._left_s[connection] -= elapsed_s
-        for connection in [each for each, left_s in self._left_s.items() if left_s <= 0]:
+                self._spent_s[connection] += elapsed_s
+                limit_s = AUTHENTICATION_TIMEOUT_S if connection.has_begun_login and not is_crowded else SHORT_TIMEOUT_S
+                if self._spent_s[connection] >= limit_s:
+                    overdue.append((connection, limit_s))
+        for connection, limit_s in overdue:
             self.done(connection)
-            connection.reject(f"it did not authenticate within {AUTHENTICATION_TIMEOUT_S:g} s")
+            connection.reject(f"it did not authenticate within {limit_s:g} s")

@@ -13,6 +13,7 @@ from broker.network.server.handshake_queue import AUTHENTICATION_TIMEOUT_S, Hand
 
 class Client:
     def __init__(self) -> None:
+        self.has_begun_login = True
         self.is_kept_waiting = False
         self.is_turned_away = False
 
@@ -114,14 +115,14 @@ async def test_time_runs_only_while_the_client_is_the_one_to_act() -> None:
     waiting.is_kept_waiting = True
     for each in (silent, waiting):
         handshakes.begin(each)
-    handshakes.tick(AUTHENTICATION_TIMEOUT_S)
+    handshakes.tick(AUTHENTICATION_TIMEOUT_S, is_crowded=False)
     assert silent.is_turned_away and not waiting.is_turned_away
     waiting.is_kept_waiting = False
-    handshakes.tick(AUTHENTICATION_TIMEOUT_S - 1)
+    handshakes.tick(AUTHENTICATION_TIMEOUT_S - 1, is_crowded=False)
     waiting.is_kept_waiting = True
-    handshakes.tick(60)
+    handshakes.tick(60, is_crowded=False)
     waiting.is_kept_waiting = False
-    handshakes.tick(0.5)
+    handshakes.tick(0.5, is_crowded=False)
     assert not waiting.is_turned_away
-    handshakes.tick(0.5)
+    handshakes.tick(0.5, is_crowded=False)
     assert waiting.is_turned_away

@@ -102,9 +102,9 @@ async def test_a_client_that_has_given_up_gets_no_handshake_and_is_no_failure(en
 
 
 class SimulatedServer:
-    def __init__(self, **options):
+    def __init__(self, limits=None, **options):
         clock = virtual_time.current_clock()
-        self.server = Server(Toy().start, ServerLimits(), clock, None, on_login_failed=None, **options)
+        self.server = Server(Toy().start, limits or ServerLimits(), clock, None, on_login_failed=None, **options)
         self.answered = []
 
     async def listen(self, name, security):
@@ -120,6 +120,50 @@ class SimulatedServer:
         if data:
             protocol.get_buffer(-1)[: len(data)] = data
             protocol.buffer_updated(len(data))
+        return transport
+
+
+@pytest.mark.parametrize(
+    ("data", "limit_s"), [(b"", 10), (HELLO[:1], 60), (HELLO, 60)], ids=["silent", "byte", "hello"]
+)
+def test_a_login_may_take_a_minute_once_the_client_has_sent_something(data, limit_s):
+    async def scenario():
+        node = SimulatedServer()
+        client = node.connect(await node.listen("CLIENTS", TLS), "slow", "10.1.0.1", data)
+        await asyncio.sleep(limit_s - 1.5)
+        assert not client.is_closed
+        await asyncio.sleep(3)
+        assert client.is_closed
+
+    run(scenario)
+
+
+@pytest.mark.parametrize(
+    "limits",
+    [
+        ServerLimits(connections=ConnectionLimits(max_connections=20)),
+        ServerLimits(connections=ConnectionLimits(max_per_ip=20)),
+    ],
+    ids=["waiting", "refused"],
+)
+def test_abandoned_logins_keep_other_clients_out_for_only_ten_seconds(limits):
+    async def scenario():
+        node = SimulatedServer(limits)
+        factory = await node.listen("CLIENTS", TLS)
+        for _ in range(20):
+            node.connect(factory, "abandoned", "10.1.0.1", HELLO)
+        waited_s, client = 0, None
+        while "new" not in node.answered and waited_s < 70:
+            if client is None or client.is_closed:
+                client = node.connect(factory, "new", "10.1.0.1")
+                if not client.is_closed:
+                    client.unread += HELLO
+                    client.schedule_read()
+            await asyncio.sleep(1)
+            waited_s += 1
+        assert 10 <= waited_s <= 12
+
+    run(scenario)
 
 
 def test_nodes_and_the_watcher_do_not_wait_behind_clients():

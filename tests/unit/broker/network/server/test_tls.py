@@ -15,7 +15,7 @@ from unittest.mock import Mock
 import pytest
 
 from broker.network.server.connection import Connection
-from broker.network.server.handshake_queue import AUTHENTICATION_TIMEOUT_S
+from broker.network.server.handshake_queue import AUTHENTICATION_TIMEOUT_S, SHORT_TIMEOUT_S
 from broker.network.server.limits import SLOW_SENDER_GRACE_S
 from broker.network.server.listeners import ServerLimits
 from broker.network.server.quota import ConnectionLimits
@@ -34,7 +34,7 @@ UNTRUSTED = Authority().identity("x@y")
 NAMELESS = Outgoing("SSL", AUTHORITY.trust)
 MUTUAL = {**SERVER, **AUTHORITY.trust, "ssl.client.auth": "required"}
 
-assert AUTHENTICATION_TIMEOUT_S < SLOW_SENDER_GRACE_S
+assert SHORT_TIMEOUT_S < SLOW_SENDER_GRACE_S
 
 
 @pytest.mark.parametrize("version", ["TLSv1.2", "TLSv1.3"])
@@ -165,9 +165,9 @@ async def test_a_handshake_that_never_ends_is_cut_off() -> None:
         await served.receive()
         await until(lambda: harness.server.connection_count == 2)
         handshakes = harness.server.handshakes
-        handshakes.tick(AUTHENTICATION_TIMEOUT_S - 1)
+        handshakes.tick(SHORT_TIMEOUT_S - 1, is_crowded=False)
         assert harness.server.connection_count == 2
-        handshakes.tick(1)
+        handshakes.tick(1, is_crowded=False)
         assert await silent.is_closed()
         served.send(b"atwo")
         assert await served.receive() == b"two"
@@ -180,7 +180,7 @@ async def test_a_handshake_waits_for_the_connection_s_turn() -> None:
         second = asyncio.ensure_future(harness.connect(NAMELESS.tls()))
         await until(lambda: harness.server.accepted["PLAINTEXT"] == 2)
         await asyncio.sleep(0.02)
-        harness.server.handshakes.tick(AUTHENTICATION_TIMEOUT_S + 1)
+        harness.server.handshakes.tick(AUTHENTICATION_TIMEOUT_S + 1, is_crowded=True)
         assert not second.done()
         first.writer.close()
         client = await second
