@@ -1,4 +1,4 @@
-"""Warns about topic changes that are allowed but can make applications miss records."""
+"""Warns about topic changes that are allowed but can make applications miss records or stop."""
 
 from __future__ import annotations
 
@@ -6,12 +6,14 @@ from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from typing import Final, NamedTuple
 
+from admin.streams_partitions import describe_risk, guess_limits, read_limits
 from client.advice import command
 from client.any_group import find_group
 from client.client import Client
 from client.configs import TOPIC, Resource, describe_broker_configs, describe_configs
 from client.errors import ClientError, RefusedError
-from client.groups import CLASSIC, SHARE, Group, committed, list_all_groups
+from client.groups import CLASSIC, SHARE, Group, Topology, committed, list_all_groups
+from client.topics import all_topics
 from common.listing import some_of
 
 TIMEOUT_S: Final = 5.0
@@ -20,6 +22,7 @@ POLICY_KEY: Final = "cleanup.policy"
 COMPACTION_WARNING: Final = (
     "compaction removes all existing records without a key, and producers can no longer write such records"
 )
+STREAMS_ASSIGNOR: Final = "stream"
 _MAY_SKIP: Final = "may skip the first records of the new partitions, unless auto.offset.reset is earliest"
 
 
@@ -47,10 +50,17 @@ class _Reader(NamedTuple):
     subscribed: set[str]
     refusal: str | None = None
     """Why the group could not be described, in which case its topics are unknown."""
+    topology: Topology | None = None
+    may_be_classic_streams: bool = False
+
+    @property
+    def topics(self) -> set[str]:
+        return self.subscribed if self.has_members else self.committed
 
 
 def check_added_partitions(client: Client, added: Mapping[str, range | None]) -> dict[str, list[str]]:
-    """Returns warnings, by topic, about groups that may skip the first records of new partitions.
+    """Returns warnings, by topic, about groups that may skip the first records of new partitions, and about Kafka
+    Streams applications that would stop.
 
     Call this before adding the partitions. `added` has each topic's new partition numbers, or None if they are not
     chosen yet.
@@ -65,8 +75,12 @@ def check_added_partitions(client: Client, added: Mapping[str, range | None]) ->
     try:
         with client.timeout(TIMEOUT_S):
             readers = _find_readers(client)
+            stopping = _find_stopping(client, added, readers)
     except ClientError as error:
-        text = f"a group that is stopped or uses assign() {_MAY_SKIP}. The groups could not be checked: {error}"
+        text = (
+            f"a group that is stopped or uses assign() {_MAY_SKIP}, and a Kafka Streams application with state may "
+            f"stop. The groups could not be checked: {error}"
+        )
         return {topic: [text] for topic in added}
     lacking, error_text = [], None
     try:
@@ -74,7 +88,29 @@ def check_added_partitions(client: Client, added: Mapping[str, range | None]) ->
             lacking = _find_brokers_without_commits(client)
     except ClientError as error:  # An application's user may not read the brokers' settings.
         error_text = str(error)
-    return {topic: list(_describe_uncovered(topic, new, readers, lacking, error_text)) for topic, new in added.items()}
+    return {
+        topic: [*stopping[topic], *_describe_uncovered(topic, new, readers, lacking, error_text)]
+        for topic, new in added.items()
+    }
+
+
+def _find_stopping(
+    client: Client, added: Mapping[str, range | None], readers: Collection[_Reader]
+) -> dict[str, list[str]]:
+    """Returns warnings, by topic, about the Kafka Streams applications whose internal topics would be too small."""
+    classic = [each for each in readers if each.may_be_classic_streams and added.keys() & each.topics]
+    counts = {each.name: len(each.partitions) for each in all_topics(client)} if classic else {}
+    ids = [each.id for each in readers]
+
+    def describe(topic: str, new: range | None) -> Iterator[str | None]:
+        count = None if new is None else new.stop
+        for each in readers:
+            if each.topology is not None:
+                yield describe_risk(each.id, list(read_limits(each.topology, topic)), count)
+            elif each.may_be_classic_streams and topic in each.topics:
+                yield describe_risk(each.id, list(guess_limits(each.id, ids, counts, topic)), count)
+
+    return {topic: list(filter(None, describe(topic, new))) for topic, new in added.items()}
 
 
 def _find_brokers_without_commits(client: Client) -> list[int]:
@@ -89,11 +125,13 @@ def _find_readers(client: Client) -> list[_Reader]:
             group, topics = find_group(client, group_id), {each.topic for each in committed(client, group_id)}
         except RefusedError as error:
             return _Reader(group_id, False, set(), set(), str(error))
-        if group is None or not group.members:
+        if group is None:
             return _Reader(group_id, False, topics, set())
         # A classic group hides its subscriptions during a rebalance, and mostly keeps them.
         is_hidden = group.type == CLASSIC and group.state != "Stable"
-        return _Reader(group_id, True, topics, topics if is_hidden else _list_subscribed(group))
+        subscribed = set() if not group.members else topics if is_hidden else _list_subscribed(group)
+        may_be_streams = group.type == CLASSIC and (is_hidden or group.assignor == STREAMS_ASSIGNOR)
+        return _Reader(group_id, bool(group.members), topics, subscribed, None, group.topology, may_be_streams)
 
     # The coordinator of a share group sets the start of new partitions itself.
     ids = [each.id for each in list_all_groups(client) if each.reads_topics and each.type != SHARE]

@@ -78,6 +78,15 @@ class StreamsMember(NamedTuple):
     target: Tasks
 
 
+class DerivedTopic(NamedTuple):
+    """An internal topic of a streams group, which must have as many partitions as the largest of `inputs`."""
+
+    name: str
+    inputs: Sequence[str]
+    is_certain: bool
+    """False for a repartition topic whose partition count may instead be set by the application, or by a join."""
+
+
 class Topology(NamedTuple):
     epoch: int
     inputs: Mapping[str, Sequence[str]]
@@ -88,6 +97,7 @@ class Topology(NamedTuple):
     """The repartition and changelog topics, which the coordinator creates."""
     partitions: Mapping[str, int]
     """The partition count of each topic in the topology. Topics that do not exist are left out."""
+    derived: Sequence[DerivedTopic] = ()
 
     def missing(self, topics: Sequence[str]) -> list[str]:
         return [topic for topic in topics if topic not in self.partitions]

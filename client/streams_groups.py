@@ -6,11 +6,11 @@ These groups commit offsets as consumer groups do.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from client.client import Client, Node
 from client.errors import check
-from client.groups import CLASSIC, STREAMS, Group, Member, StreamsMember, Task, Tasks, Topology
+from client.groups import CLASSIC, STREAMS, DerivedTopic, Group, Member, StreamsMember, Task, Tasks, Topology
 from client.offsets import leaders
 from protocol.ids import TopicPartition
 from protocol.messages.streams_group_describe import StreamsGroupDescribeRequest, StreamsGroupDescribeResponse
@@ -42,7 +42,26 @@ def _topology(client: Client, found: StreamsGroupDescribeResponse.Topology) -> T
         {topic.name for each in parts for topic in (*each.repartition_source_topics, *each.state_changelog_topics)}
     )
     counts = Counter(each.topic for each in leaders(client, {*sources, *internal}))
-    return Topology(found.epoch, inputs, sources, internal, counts)
+    return Topology(found.epoch, inputs, sources, internal, counts, list(_derived_topics(parts, inputs)))
+
+
+def _derived_topics(
+    parts: Sequence[StreamsGroupDescribeResponse.Subtopology], inputs: Mapping[str, Sequence[str]]
+) -> Iterator[DerivedTopic]:
+    writers = Counter(name for each in parts for name in each.repartition_sink_topics)
+    # While the topics fit, the coordinator fills in all counts, which hides those that the application has set.
+    unsized = {
+        topic.name
+        for each in parts
+        for topic in each.repartition_source_topics
+        if not topic.partitions and len(inputs[each.subtopology_id]) == writers[topic.name] == 1
+    }
+    for each in parts:
+        own = inputs[each.subtopology_id]
+        yield from (
+            DerivedTopic(topic.name, own, True) for topic in each.state_changelog_topics if topic.name not in own
+        )
+        yield from (DerivedTopic(name, own, name in unsized) for name in each.repartition_sink_topics)
 
 
 def _member(found: StreamsGroupDescribeResponse.Member, topology: Topology) -> Member:

@@ -291,8 +291,8 @@ def _run_alter(options: argparse.Namespace) -> int:
                     alter_configs(client, resource, settings, options.unset)
                 warn(*problems)
             if options.partitions is not None:
-                add_partitions(client, {name: options.partitions})
                 warn(*(f"{name}: {each}" for each in at_risk.get(name, ())))
+                add_partitions(client, {name: options.partitions})
             return [{"topic": name, "result": "changed"}]
 
         rows = attempts.run_each(client, alter, names)

@@ -10,9 +10,14 @@ from tests.support.waiting import wait_until
 
 
 class StreamsMember:
-    """Its topology has one subtopology, which joins the sources and has one store. 0 `replicas` means the default."""
+    """By default it has one subtopology, which joins the sources and has one store.
 
-    def __init__(self, client: Client, group: str, member_id: str, *sources: str, replicas: int = 0) -> None:
+    0 `replicas` means the broker's default.
+    """
+
+    def __init__(
+        self, client: Client, group: str, member_id: str, *sources: str, replicas: int = 0, subtopologies=()
+    ) -> None:
         self._client = client
         joined = Heartbeat.CopartitionGroup(source_topics=list(range(len(sources))))
         subtopology = Heartbeat.Subtopology(
@@ -26,7 +31,7 @@ class StreamsMember:
             member_id=member_id,
             process_id=f"process-{member_id}",
             rebalance_timeout_ms=300_000,
-            topology=Heartbeat.Topology(subtopologies=[subtopology]),
+            topology=Heartbeat.Topology(subtopologies=list(subtopologies) or [subtopology]),
             active_tasks=[],
             standby_tasks=[],
             warmup_tasks=[],
@@ -47,7 +52,10 @@ class StreamsMember:
         request.member_epoch, request.topology = response.member_epoch, None
         if response.active_tasks is not None:
             self.active = sorted(partition for each in response.active_tasks for partition in each.partitions)
-            request.active_tasks = [Heartbeat.TaskIds(subtopology_id="0", partitions=self.active)] * bool(self.active)
+            request.active_tasks = [
+                Heartbeat.TaskIds(subtopology_id=each.subtopology_id, partitions=each.partitions)
+                for each in response.active_tasks
+            ]
         return self.active
 
     def take(self, count: int) -> None:

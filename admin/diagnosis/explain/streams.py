@@ -1,4 +1,4 @@
-"""Explains why a streams group is not ready, and which of its tasks are waiting."""
+"""Explains why a streams group is not ready or cannot start, and which of its tasks are waiting."""
 
 from __future__ import annotations
 
@@ -6,10 +6,12 @@ from collections.abc import Iterator
 from typing import Final
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
 from admin.diagnosis.finding import some
+from admin.streams_partitions import RESET_ADVICE, describe_mismatch
 from client.advice import command
-from client.groups import NOT_READY, Group, Topology
+from client.groups import EMPTY, NOT_READY, Group, Topology
 from common.quantities import pluralize
 
 TASKS_NAMED: Final = 10
@@ -34,6 +36,8 @@ class StreamsFacts(msgspec.Struct, kw_only=True):
     """The members that run an older topology."""
     waiting: list[WaitingTask]
     warming_up: list[str]
+    cannot_start: str | UnsetType = UNSET
+    """Why a group without members would not be ready. An application stops by itself after a while in that state."""
 
 
 def collect_facts(group: Group, topology: Topology, status: str | None) -> StreamsFacts:
@@ -53,7 +57,14 @@ def collect_facts(group: Group, topology: Topology, status: str | None) -> Strea
             for task in sorted({*worker.target.active} - {*worker.tasks.active})
         ],
         warming_up=[f"{task} on {name}" for name, worker in workers for task in worker.tasks.warmup],
+        cannot_start=why_not_ready(topology, status) if group.state == EMPTY and _is_unfit(topology, status) else UNSET,
     )
+
+
+def _is_unfit(topology: Topology, status: str | None) -> bool:
+    """Missing internal topics do not count, because the next start creates them."""
+    is_reported = status is not None and not status.startswith(_ONLY_MISSING)
+    return is_reported or bool(topology.missing(topology.sources) or describe_mismatch(topology))
 
 
 def why_not_ready(topology: Topology, status: str | None = None) -> str:
@@ -65,6 +76,8 @@ def why_not_ready(topology: Topology, status: str | None = None) -> str:
     if missing := topology.missing(topology.sources):
         create = command("topic", "create", names=missing[:1])
         return f"it reads {some(missing)}, which {'does' if len(missing) == 1 else 'do'} not exist (`{create}`)"
+    if mismatch := describe_mismatch(topology):
+        return f"{mismatch}. To run the application again, {RESET_ADVICE}"
     missing = topology.missing(topology.internal)
     if status and not (missing and status.startswith(_ONLY_MISSING) and _WITH_CAUSE not in status):
         return f"its coordinator reports: {status.rstrip('.')}"
@@ -81,6 +94,8 @@ def why_not_ready(topology: Topology, status: str | None = None) -> str:
 def sentences(facts: StreamsFacts) -> Iterator[str]:
     if facts.not_ready is not None:
         yield f"No task is running, because {facts.not_ready}."
+    if facts.cannot_start is not UNSET:
+        yield f"With its last topology, the application cannot run, because {facts.cannot_start}."
     if facts.outdated:
         yield f"Members with a topology before epoch {facts.topology_epoch} get no new tasks: {some(facts.outdated)}."
     for each in facts.waiting[:TASKS_NAMED]:

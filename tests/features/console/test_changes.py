@@ -44,6 +44,10 @@ def test_forms_warn_of_changes_that_can_cost_records(served: Served) -> None:
     with served.connect() as client:
         commit(client, "<b>nightly", {TopicPartition("parcels", 0): 0})
     assert "the group &lt;b&gt;nightly (stopped" in ask(served.app, "/topics/parcels/extend").text
+    create(served, "sums-counts-changelog")
+    with served.connect() as client:
+        commit(client, "sums", {TopicPartition("parcels", 0): 0})
+    assert "Kafka Streams application sums may stop" in ask(served.app, "/topics/parcels/extend").text
     assert "records without a key" in ask(served.app, "/topics/parcels/setting?key=cleanup.policy").text
 
 
