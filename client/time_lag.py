@@ -13,6 +13,7 @@ from protocol.errors import DecodeError
 from protocol.extensions.group_backlog import Backlog
 from protocol.extensions.group_lag import Age, GroupLag, LagQuery
 from protocol.extensions.tags import Tag, decode_tag, encode_tag
+from protocol.extensions.unowned_partitions import UnownedPartitions
 from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 
 STATES_VERSION: Final = 4
@@ -44,6 +45,11 @@ def ask_lag_report(client: Client, broker: int, group: str | None = None) -> Rep
 
 def ask_backlog_report(client: Client, broker: int) -> Report[list[Backlog]]:
     return _ask(client, broker, Tag.GROUP_BACKLOGS, LagQuery(reads_all_kinds=True), list[Backlog])
+
+
+def ask_unowned_report(client: Client, broker: int, group: str | None = None) -> Report[list[UnownedPartitions]]:
+    """Asks a broker which subscribed partitions its stable groups, or just `group`, have assigned to no member."""
+    return _ask(client, broker, Tag.UNOWNED_PARTITIONS, LagQuery(group), list[UnownedPartitions])
 
 
 def _ask(client: Client, broker: int, tag: Tag, query: LagQuery, kind: type[list[T]]) -> Report[list[T]]:

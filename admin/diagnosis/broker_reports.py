@@ -17,13 +17,14 @@ from admin.diagnosis.snapshot import Broker, UnknownProblem
 from client.client import Client
 from client.configs import BROKER, DEFAULT, Entry, Resource, describe_configs
 from client.errors import RefusedError, UnsupportedApiError
-from client.time_lag import ask_backlog_report, ask_lag_report
+from client.time_lag import ask_backlog_report, ask_lag_report, ask_unowned_report
 from client.tolerant_reader import Report, read_report
 from protocol.errors import ErrorCode
 from protocol.extensions.group_backlog import Backlog
 from protocol.extensions.group_lag import GroupLag
 from protocol.extensions.later_kinds import ALL_KINDS_KEY
 from protocol.extensions.node_status import REFUSALS, STATUSES, Selection, Status, find_status
+from protocol.extensions.unowned_partitions import UnownedPartitions
 
 BACKLOGS: Final = "backlogs"
 UNKNOWN_VALUES_MAX: Final = 20
@@ -96,10 +97,14 @@ def _read_status(broker: Broker, status: Status[Any], text: str) -> None:
         broker.store_status(status, _keep_unknown(broker, status.key, read_report(data, status.type)))
 
 
-def ask_progress(client: Client, broker: Broker) -> tuple[list[GroupLag], list[Backlog]]:
-    asks: list[Callable[[Client, int], Report[Any]]] = [ask_lag_report, ask_backlog_report]
-    lags, backlogs = client.map(lambda ask: client.retry(partial(ask, client, broker.id)), asks)
-    return _keep_unknown(broker, "lags", lags), _keep_unknown(broker, BACKLOGS, backlogs)
+def ask_progress(client: Client, broker: Broker) -> tuple[list[GroupLag], list[Backlog], list[UnownedPartitions]]:
+    asks: list[Callable[[Client, int], Report[Any]]] = [ask_lag_report, ask_backlog_report, ask_unowned_report]
+    lags, backlogs, unowned = client.map(lambda ask: client.retry(partial(ask, client, broker.id)), asks)
+    return (
+        _keep_unknown(broker, "lags", lags),
+        _keep_unknown(broker, BACKLOGS, backlogs),
+        _keep_unknown(broker, "unowned partitions", unowned),
+    )
 
 
 def _keep_unknown(broker: Broker, name: str, report: Report[Any]) -> Any:

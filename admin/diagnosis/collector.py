@@ -384,9 +384,10 @@ class SnapshotCollector:
         return newest - now_ms()
 
     def _ask_lags(self, clients: BrokerClients, part: str) -> None:
-        for lags, backlogs in clients.ask_each(part, ask_progress).values():
+        for lags, backlogs, unowned in clients.ask_each(part, ask_progress).values():
             self.snapshot.lags += lags
             self.snapshot.backlogs += backlogs
+            self.snapshot.unowned += unowned
 
     def _check_dead_letter_topics(self, clients: BrokerClients) -> None:
         if self.snapshot.has_share_groups:

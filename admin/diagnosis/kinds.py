@@ -903,6 +903,13 @@ SHORT_LIVED_PRODUCERS: Final = _declare(
     "Applications create many idempotent producers, and each stays in memory.",
     alerts="BrokerSaturated",
 )
+PARTITION_WITHOUT_OWNER: Final = _declare(
+    "partition-without-owner",
+    Area.APPLICATIONS,
+    Urgency.NOTE,
+    "A stable group has assigned a subscribed partition to no member for ten minutes.",
+    why_no_alert="It may be intended.",
+)
 # It is no problem, but helps someone whose application has just failed to start.
 DENIED_RECENTLY: Final = _declare(
     "denied-recently",

@@ -24,6 +24,7 @@ from protocol.extensions.safeguards import Safeguard
 from protocol.extensions.saturation_status import SaturationStatus
 from protocol.extensions.scrub_status import ScrubStatus
 from protocol.extensions.tiering_status import TieredPartition
+from protocol.extensions.unowned_partitions import UnownedPartitions
 
 T = TypeVar("T")
 
@@ -407,6 +408,7 @@ class Snapshot(Struct):
     groups: list[Group] = []
     lags: list[GroupLag] = []
     backlogs: list[Backlog] = []
+    unowned: list[UnownedPartitions] = []
     own_certificates: list[CertificateExpiry] = []
     """The expiry dates of the certificates used by the client that collected the snapshot."""
     has_share_groups: bool = False

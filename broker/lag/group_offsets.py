@@ -72,7 +72,7 @@ def find_partly_subscribed(shard: GroupShard, group_id: str) -> Collection[str] 
     elif (classic := shard.classic.groups.get(group_id)) and classic.protocol_name and len(classic.members) > 1:
         metadata = {each.metadata(classic.protocol_name) for each in islice(classic.members.values(), MEMBERS_COMPARED)}
         subscriptions = [topics for each in metadata if (topics := subscribed_topics([each])) is not None]
-    return {name for name in _read_subscriptions(shard, group_id) if not all(name in each for each in subscriptions)}
+    return {name for name in read_subscriptions(shard, group_id) if not all(name in each for each in subscriptions)}
 
 
 def read_assignments(shard: GroupShard, group_id: str, image: MetadataImage) -> Iterator[list[TopicPartition]]:
@@ -130,7 +130,7 @@ def find_expected(
     is left out if the group no longer exists, or has unsubscribed from the partition's topic.
     """
     topics = image.topics.by_name
-    for name in sorted(_read_subscriptions(shard, group_id)):
+    for name in sorted(read_subscriptions(shard, group_id)):
         if name in topics:
             yield (name, topics[name].id), dict.fromkeys(topics[name].partitions, NO_COMMIT)
     if shard.groups.get(group_id) is not None:
@@ -139,7 +139,7 @@ def find_expected(
                 yield (name, topic.id), {each: NO_COMMIT for each in numbers if each in topic.partitions}
 
 
-def _read_subscriptions(shard: GroupShard, group_id: str) -> Collection[str]:
+def read_subscriptions(shard: GroupShard, group_id: str) -> Collection[str]:
     if (classic := shard.classic.groups.get(group_id)) is not None and not classic.is_empty:
         return classic.subscribed_topics or ()
     if (consumer := shard.consumer.groups.get(group_id)) is not None:

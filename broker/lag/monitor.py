@@ -40,6 +40,7 @@ from protocol.constants import EARLIEST
 from protocol.extensions.group_backlog import Backlog, BacklogKind, WatchedGroup, WatchedShards
 from protocol.extensions.group_lag import Age, GroupLag, Progress, TimeLag
 from protocol.extensions.refusals import RefusalKey, RefusalKind
+from protocol.extensions.unowned_partitions import UnownedPartitions
 from protocol.ids import TopicPartition
 
 if TYPE_CHECKING:
@@ -171,6 +172,7 @@ class LagMonitor:
 
     def _read_group(self, group: SampledGroup) -> Iterator[None]:
         group.policy = read_policy(group.id, group.id in group.shard.share.groups, self._image(), self._layers())
+        group.ownership.sample(self._image(), self._clock.monotonic())
         earlier = group.find_uncommitted(self._find_stored(group))
         expected = find_expected(group.shard, group.id, self._image(), earlier)
         offsets: TopicOffsets = {}
@@ -330,6 +332,13 @@ class LagMonitor:
                 *(each.group_id for each in shard.with_members()),
             } - current.keys()
             yield from (Backlog(each, BacklogKind.UNDECIDED) for each in sorted(unsampled))
+
+    def report_unowned(self, only: str | None) -> Iterator[UnownedPartitions]:
+        """Yields the subscribed partitions without an owner, of all stable groups or of the group `only`."""
+        shards, image, now_s = self._find_shards(), self._image(), self._clock.monotonic()
+        for group in self._sampled.values():
+            if only in (None, group.id) and shards.get(group.shard.topic_partition.partition) is group.shard:
+                yield from group.ownership.report(image, now_s)
 
     async def report(
         self,

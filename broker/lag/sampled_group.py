@@ -21,6 +21,7 @@ from broker.lag.group_offsets import (
 )
 from broker.lag.history import EndOffsetHistory
 from broker.lag.member_backlog import has_old_records, note_progress, track_commits
+from broker.lag.ownership import Ownership
 from broker.lag.position import Position, Thresholds
 from protocol.extensions.group_backlog import Backlog, BacklogKind, WatchedGroup, WatchedTopic
 from protocol.ids import TopicPartition, Uuid, uuid_to_string
@@ -46,6 +47,7 @@ class SampledGroup:
         self.backlog: Backlog | None = Backlog(group_id, BacklogKind.UNDECIDED)
         self._trackers: dict[Uuid, BacklogTracker] = {}
         self.expiry = ExpiringOffsets(group_id, shard)
+        self.ownership = Ownership(group_id, shard)
         self.lost_records: dict[tuple[str, bool], int] = {}
         """The number of offsets whose records were deleted before the group read them, as found by the last sample.
 

@@ -16,6 +16,7 @@ from admin.dead_letters.topics import DeadLetterTopic
 from admin.diagnosis.explain import dead_letters, queue, rejected_members, streams
 from admin.diagnosis.group_history import Rebalance
 from admin.diagnosis.node_pages import NodePages
+from admin.diagnosis.unowned_partitions import LongUnowned, find_long_unowned
 from admin.diagnosis.unstable_groups import recent_rebalances
 from client.advice import command
 from client.any_group import find_group
@@ -24,7 +25,7 @@ from client.errors import ClientError, RefusedError
 from client.groups import CLASSIC, SHARE, STREAMS, Group, committed
 from client.lag import PartitionLag, describe_full_lag
 from client.offsets import leaders, offsets_from
-from client.time_lag import describe_time_lag
+from client.time_lag import ask_unowned_report, describe_time_lag
 from protocol.constants import LATEST, READ_COMMITTED
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, partition_for
 from protocol.extensions.group_lag import TimeLag
@@ -115,6 +116,8 @@ class GroupFacts(msgspec.Struct, kw_only=True):
     """The partitions whose committed offset is greater than the end of their log."""
     unowned: list[str] | UnsetType = UNSET
     """The subscribed partitions that are assigned to no member, although the group is stable."""
+    long_unowned: LongUnowned | UnsetType = UNSET
+    """The partitions that have had no owner for too long to be merely new. Only a Barnabas coordinator reports them."""
     type: str | UnsetType = UNSET
     """The group's type, such as `share`. Unset for consumer groups.
 
@@ -173,6 +176,7 @@ def collect_facts(client: Client, name: str, asked_ms: int, pages: NodePages) ->
         facts.unavailable = [str(each.partition) for each in lags if _is_unavailable(each)] or UNSET
         facts.past_end = [str(each.partition) for each in lags if (each.lag or 0) < 0] or UNSET
         facts.unowned = _find_unowned(group, lags) or UNSET
+        facts.long_unowned = _find_long_unowned(client, group) or UNSET
         facts.lags = _lags(client, group)
         if (time_lag := describe_time_lag(client, group)) is not None:
             facts.time = time_lag.total
@@ -237,6 +241,14 @@ def _find_unowned(group: Group, lags: Sequence[PartitionLag]) -> list[str]:
     if group.state != "Stable" or group.type == STREAMS or not all(each.is_assignment_known for each in group.members):
         return []
     return [str(each) for each in sorted({lag.partition for lag in lags} - owned) if each.topic in subscribed]
+
+
+def _find_long_unowned(client: Client, group: Group) -> LongUnowned | None:
+    try:
+        return find_long_unowned(ask_unowned_report(client, group.coordinator.id, group.id).value).get(group.id)
+    except ClientError as error:
+        client.warn(f"could not check how long partitions have had no owner: {error}")
+        return None
 
 
 def _lags(client: Client, group: Group) -> list[Lag]:

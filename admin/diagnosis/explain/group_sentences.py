@@ -16,6 +16,8 @@ from msgspec import UNSET
 from admin.diagnosis.explain import dead_letters, queue, rejected_members, streams
 from admin.diagnosis.explain.group import GroupFacts, Lag
 from admin.diagnosis.finding import some
+from admin.diagnosis.remedy import as_sentence
+from admin.diagnosis.unowned_partitions import REMEDY
 from admin.diagnosis.unstable_groups import RESTLESS
 from client.advice import command
 from client.time_lag import age_text
@@ -88,9 +90,14 @@ def _describe_members(facts: GroupFacts) -> Iterator[str]:
             "The rebalance is waiting for members. A busy one has until its max.poll.interval.ms (by default "
             "5 minutes), and a crashed one is removed after its session timeout."
         )
-    if facts.unowned is not UNSET:
+    recent = facts.unowned or []
+    if facts.long_unowned is not UNSET:
+        yield f"{as_sentence(facts.long_unowned.describe())} {as_sentence(REMEDY)}"
+        old = set(facts.long_unowned.partitions)
+        recent = [each for each in recent if each not in old]
+    if recent:
         yield (
-            f"No member is assigned to {some(facts.unowned)}, although the group subscribes to the topic. Consumers "
+            f"No member is assigned to {some(recent)}, although the group subscribes to the topic. Consumers "
             "discover new partitions within metadata.max.age.ms (by default 5 minutes). If this lasts longer, check "
             "that all of them may describe the topic, and restart one."
         )

@@ -1,7 +1,8 @@
-"""Checks for two kinds of lag problems.
+"""Checks for three kinds of lag problems.
 
 - Records wait too long for a consumer group or a share group to read them.
 - Retention will soon delete unread records.
+- No member of a group is assigned to a subscribed partition.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from admin.diagnosis.finding import Finding, FindingKey, Severity
 from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.remedy import advise, join_steps
 from admin.diagnosis.snapshot import Snapshot
+from admin.diagnosis.unowned_partitions import REMEDY, find_long_unowned
 from client.time_lag import age_text
 from common.quantities import duration_text
 from protocol.extensions.group_backlog import LIMIT_KEY, Backlog, BacklogKind
@@ -42,6 +44,14 @@ _OF_QUEUES: Final = (BacklogKind.QUEUE_STOPPED, BacklogKind.QUEUE_TOO_SLOW)
 def find(snapshot: Snapshot) -> Iterator[Finding]:
     backlogs = {each.group: each for each in snapshot.backlogs if each.kind is not BacklogKind.UNDECIDED}
     yield from (_describe_backlog(each, snapshot) for each in backlogs.values())
+    for group, unowned in find_long_unowned(snapshot.unowned).items():
+        yield Finding(
+            kinds.PARTITION_WITHOUT_OWNER,
+            Severity.NOTE,
+            f"the group {group} is stable, but {unowned.describe()}",
+            advise(f"{REMEDY}. For details", suggest_command(snapshot, "explain", "group", names=[group])),
+            group=group,
+        )
     for each in snapshot.lags:
         if each.total.progress is Progress.STUCK and each.group not in backlogs:  # As from a node of release 0.4.
             yield Finding(

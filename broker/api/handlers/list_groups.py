@@ -31,6 +31,7 @@ def handle(request: ListGroupsRequest, context: RequestContext) -> HandlerResult
     try:
         query = decode_tag(request, Tag.GROUP_LAG, LagQuery)
         backlog_query = decode_tag(request, Tag.GROUP_BACKLOGS, LagQuery)
+        unowned_query = decode_tag(request, Tag.UNOWNED_PARTITIONS, LagQuery)
         watched = decode_tag(request, Tag.WATCHED_GROUPS, WatchedShards)
     except DecodeError as error:
         raise ApiError(ErrorCode.INVALID_REQUEST, str(error)) from None
@@ -38,9 +39,23 @@ def handle(request: ListGroupsRequest, context: RequestContext) -> HandlerResult
         context.require(Operation.CLUSTER_ACTION, ResourceType.CLUSTER)
         context.node.lag.receive_watched(watched)
         return ListGroupsResponse()
+    if unowned_query is not None:
+        return _report_unowned(unowned_query, context)
     if backlog_query is not None:
         return _report_backlogs(request, backlog_query, context)
     return _list(request, context) if query is None else _report_lag(request, query, context)
+
+
+def _report_unowned(query: LagQuery, context: RequestContext) -> ListGroupsResponse:
+    may_describe = partial(context.authorize, Operation.DESCRIBE, log=False)
+    unowned = [
+        each
+        for each in context.node.lag.report_unowned(query.group)
+        if may_describe(ResourceType.GROUP, each.group) and may_describe(ResourceType.TOPIC, each.topic)
+    ]
+    response = ListGroupsResponse()
+    encode_tag(response, Tag.UNOWNED_PARTITIONS, unowned)
+    return response
 
 
 async def _report_backlogs(request: ListGroupsRequest, query: LagQuery, context: RequestContext) -> ListGroupsResponse:
