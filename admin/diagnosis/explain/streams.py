@@ -16,6 +16,7 @@ from common.quantities import pluralize
 
 TASKS_NAMED: Final = 10
 _ONLY_MISSING: Final = "Internal topics are missing"
+_WRONG_SIZE: Final = "Existing topic"
 _WITH_CAUSE: Final = "Creation failed"
 
 
@@ -76,7 +77,8 @@ def why_not_ready(topology: Topology, status: str | None = None) -> str:
     if missing := topology.missing(topology.sources):
         create = command("topic", "create", names=missing[:1])
         return f"it reads {some(missing)}, which {'does' if len(missing) == 1 else 'do'} not exist (`{create}`)"
-    if mismatch := describe_mismatch(topology):
+    # A reset does not help if the coordinator has found another problem first, such as a join of unequal topics.
+    if (mismatch := describe_mismatch(topology)) and (not status or status.startswith(_WRONG_SIZE)):
         return f"{mismatch}. To run the application again, {RESET_ADVICE}"
     missing = topology.missing(topology.internal)
     if status and not (missing and status.startswith(_ONLY_MISSING) and _WITH_CAUSE not in status):
