@@ -2,17 +2,22 @@
 
 A sample takes one request per leader for the end offsets, and one per coordinator for the group offsets. With many
 groups, each sample covers only some of the groups, to limit its cost. Metadata and the groups' subscriptions are
-refreshed every few samples and after a failure.
+refreshed every few samples, after a failure, and while a broker is down.
+
+A failed request does not show that its broker is down. For example, a coordinator that has lost its followers answers
+no request about groups, but still serves offsets. So a broker counts as silent only if it also fails a trivial request.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Mapping
+from enum import Enum, auto
 from functools import partial
 from typing import Final, TypeVar
 
 from admin.diagnosis.collector import ask_metadata, brokers_of, topics_of
+from admin.diagnosis.down_nodes import list_replica_holders
 from admin.diagnosis.rates import OffsetSample
 from admin.diagnosis.snapshot import Snapshot
 from client.client import Client
@@ -26,6 +31,7 @@ from protocol.constants import LATEST
 from protocol.ids import TopicPartition
 from protocol.messages.describe_share_group_offsets import DescribeShareGroupOffsetsResponse
 from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
+from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchResponse
 
 T = TypeVar("T")
@@ -33,7 +39,7 @@ T = TypeVar("T")
 METADATA_EVERY_SAMPLES: Final = 5
 """Metadata is refreshed once in this many samples."""
 SILENT_S: Final = 15.0
-"""How long a broker is skipped after a request to it timed out. This keeps a hung broker from delaying every sample."""
+"""How long a request that timed out is not repeated. This keeps a hung broker from delaying every sample."""
 GROUPS_AT_ONCE: Final = 100
 SINGLE_GROUPS_AT_ONCE: Final = 20
 """The maximum number of groups whose offsets one sample reads from a broker that needs a request for each group."""
@@ -41,10 +47,19 @@ _READS_TOPICS: Final = ("", "consumer", "share", "streams")
 """The protocol types of groups that consume topics. The type is empty for a group that only commits offsets."""
 
 
+class _Part(Enum):
+    """What a sample requests from a broker. Each part can fail while the others work."""
+
+    ENDS = auto()
+    GROUPS = auto()
+    ANY_RESPONSE = auto()
+
+
 class ClusterSampler:
-    def __init__(self, client: Client, clock: Callable[[], float]) -> None:
+    def __init__(self, client: Client, clock: Callable[[], float], groups_at_once: int = GROUPS_AT_ONCE) -> None:
         self._client = client
         self._clock = clock
+        self._groups_at_once = groups_at_once
         self._samples_count = 0
         self._leaders: dict[int, dict[TopicPartition, int]] = {}
         self._groups: dict[str, tuple[int, str]] = {}
@@ -61,56 +76,74 @@ class ClusterSampler:
         Their subscriptions are not requested again. Every request would be denied, and the operator could mistake the
         repeated denials for a real problem.
         """
-        self._unlisted: dict[int, str] = {}
-        """The error from each broker whose groups could not be listed at the last metadata refresh, by broker id."""
+        self._has_unlisted_broker = False
         self._turn = 0
-        self._timed_out: dict[int, tuple[float, ClientError]] = {}
+        self._failures: dict[_Part, dict[int, str]] = {part: {} for part in _Part}
+        """The errors of the current sample, by broker id."""
+        self._timed_out: dict[tuple[int, _Part], tuple[float, str]] = {}
         self.snapshot = Snapshot(taken_ms=0)
         """The brokers and topics from the last Metadata response, as an otherwise empty `Snapshot` of the cluster."""
 
     def sample(self) -> OffsetSample:
         """Returns the current end offsets and group offsets. Raises ClientError if no broker responds."""
+        self._failures = {part: {} for part in _Part}
         if self._samples_count % METADATA_EVERY_SAMPLES == 0:
             self._refresh()
         self._samples_count += 1
         ends: dict[TopicPartition, int] = {}
-        silent = dict(self._unlisted)
         at_s = self._clock()
         for leader, wanted in self._leaders.items():
-            try:
-                found = self._ask(leader, partial(offsets_from, self._client, leader, wanted))
-                ends |= {each: told.offset for each, told in found.items()}
-            except ClientError as error:
-                silent[leader] = str(error)
-        self._read_positions(ends, silent)
-        if silent:
+            found = self._ask(leader, _Part.ENDS, partial(offsets_from, self._client, leader, wanted))
+            ends |= {each: told.offset for each, told in (found or {}).items()}
+        self._read_positions(ends)
+        if self._has_unlisted_broker or any(self._failures.values()):
             self._samples_count = 0
-        states = {group: state for group, (_, state) in self._groups.items()}
-        positions, subscriptions = dict(self._positions), dict(self._subscriptions)
-        return OffsetSample(at_s, ends, positions, states, silent, self._types, self._non_consumers, subscriptions)
+        silent = self._failures[_Part.ANY_RESPONSE]
+        return OffsetSample(
+            at_s,
+            ends,
+            dict(self._positions),
+            {group: state for group, (_, state) in self._groups.items()},
+            silent,
+            self._types,
+            self._non_consumers,
+            dict(self._subscriptions),
+            without_ends={each: why for each, why in self._failures[_Part.ENDS].items() if each not in silent},
+            without_groups={each: why for each, why in self._failures[_Part.GROUPS].items() if each not in silent},
+        )
 
-    def _ask(self, broker: int, request: Callable[[], T]) -> T:
-        """Calls `request` with a short timeout. That function must send a request to `broker`. Raises ClientError.
+    def _ask(self, broker: int, part: _Part, request: Callable[[], T]) -> T | None:
+        """Calls `request`, which must ask only `broker`. If that fails, records why, and returns None.
 
-        After a request to a broker has timed out, that broker is skipped for SILENT_S: this method sends nothing, and
-        raises the same error again at once. In a single-broker cluster, the broker is never skipped.
+        After a timeout, this part is skipped on this broker for SILENT_S, except in a single-broker cluster.
         """
-        begun_s = self._clock()
-        until_s, failure = self._timed_out.get(broker, (begun_s, None))
-        if failure is not None and begun_s < until_s and len(self.snapshot.brokers) > 1:
-            raise failure
+        failures = self._failures[part]
+        for each in (_Part.ANY_RESPONSE, part):
+            until_s, why = self._timed_out.get((broker, each), (0.0, ""))
+            if why and self._clock() < until_s and len(self.snapshot.brokers) > 1:
+                self._failures[each][broker] = why
+            if broker in self._failures[each]:
+                return None
         try:
             with self._client.timeout(BROKER_TIMEOUT_S):
                 return request()
         except ClientError as error:
+            failures[broker] = str(error)
             if isinstance(error.__cause__, TimeoutError):
-                self._timed_out[broker] = self._clock() + SILENT_S, error
-            raise
+                self._timed_out[broker, part] = self._clock() + SILENT_S, str(error)
+        # A client forgets the brokers' addresses after an error, and might ask a silent broker for them.
+        self._client.learn(self._metadata)
+        if part is not _Part.ANY_RESPONSE:
+            trivial = MetadataRequest(topics=[])
+            self._ask(broker, _Part.ANY_RESPONSE, partial(self._client.ask, trivial, MetadataResponse, broker))
+        return None
 
     def _refresh(self) -> None:
-        response = self._client.retry(lambda: ask_metadata(self._client))
+        response = self._metadata = self._client.retry(lambda: ask_metadata(self._client))
         self.snapshot.cluster_id = response.cluster_id
         self.snapshot.brokers, self.snapshot.topics = brokers_of(response), topics_of(response)
+        listed = {each.id for each in self.snapshot.brokers}
+        self._has_unlisted_broker = not list_replica_holders(self.snapshot) <= listed
         leaders: defaultdict[int, dict[TopicPartition, int]] = defaultdict(dict)
         for topic in self.snapshot.topics:
             for each in topic.partitions:
@@ -118,18 +151,13 @@ class ClusterSampler:
                     leaders[each.leader][TopicPartition(topic.name, each.number)] = LATEST
         self._leaders = dict(leaders)
         groups: dict[str, tuple[int, str]] = {}
-        self._types, self._non_consumers, self._unlisted = {}, set(), {}
+        self._types, self._non_consumers = {}, set()
         for broker in self.snapshot.brokers:
-            try:
-                told = self._ask(
-                    broker.id, partial(self._client.ask, ListGroupsRequest(), ListGroupsResponse, broker.id)
-                )
-            except ClientError as error:
-                self._unlisted[broker.id] = str(error)
-                continue
-            groups |= {each.group_id: (broker.id, each.group_state) for each in told.groups}
-            self._types |= {each.group_id: each.group_type for each in told.groups}
-            self._non_consumers |= {each.group_id for each in told.groups if each.protocol_type not in _READS_TOPICS}
+            for group in self._ask(broker.id, _Part.GROUPS, partial(_list_groups, self._client, broker.id)) or ():
+                groups[group.group_id] = broker.id, group.group_state
+                self._types[group.group_id] = group.group_type
+                if group.protocol_type not in _READS_TOPICS:
+                    self._non_consumers.add(group.group_id)
         self._groups = groups
         self._positions = {group: each for group, each in self._positions.items() if group in groups}
         self._subscriptions = {group: each for group, each in self._subscriptions.items() if self._has_consumers(group)}
@@ -141,32 +169,27 @@ class ClusterSampler:
             group in self._groups and self._groups[group][1] not in (EMPTY, DEAD) and group not in self._non_consumers
         )
 
-    def _read_positions(self, ends: Mapping[TopicPartition, int], silent: dict[int, str]) -> None:
-        """Reads the committed offsets of the next `GROUPS_AT_ONCE` groups.
+    def _read_positions(self, ends: Mapping[TopicPartition, int]) -> None:
+        """Reads the committed offsets of the next `groups_at_once` groups.
 
         In a cluster with more groups than that, the groups take turns from one sample to the next.
         """
         names = sorted(self._groups)
         start = self._turn if self._turn < len(names) else 0
-        portion = names[start : start + GROUPS_AT_ONCE]
-        self._turn = start + GROUPS_AT_ONCE
+        portion = names[start : start + self._groups_at_once]
+        self._turn = start + self._groups_at_once
         by_coordinator: defaultdict[int, list[str]] = defaultdict(list)
         for group in portion:
             by_coordinator[self._groups[group][0]].append(group)
         for broker, groups in by_coordinator.items():
-            if broker not in silent:
-                shared = [group for group in groups if self._types[group] == SHARE]
-                others = [group for group in groups if self._types[group] != SHARE]
-                try:
-                    if others:
-                        self._positions |= self._ask(broker, partial(_positions_of, self._client, broker, others))
-                    if shared:
-                        self._positions |= self._ask(
-                            broker, partial(_share_positions, self._client, broker, shared, ends)
-                        )
-                    self._read_subscriptions(broker, groups)
-                except ClientError as error:
-                    silent[broker] = str(error)
+            self._ask(broker, _Part.GROUPS, partial(self._read_groups, broker, groups, ends))
+
+    def _read_groups(self, broker: int, groups: list[str], ends: Mapping[TopicPartition, int]) -> None:
+        if others := [group for group in groups if self._types[group] != SHARE]:
+            self._positions |= _positions_of(self._client, broker, others)
+        if shared := [group for group in groups if self._types[group] == SHARE]:
+            self._positions |= _share_positions(self._client, broker, shared, ends)
+        self._read_subscriptions(broker, groups)
 
     def _read_subscriptions(self, broker: int, groups: list[str]) -> None:
         """Reads which topics the groups' members subscribe to. Raises ClientError.
@@ -180,10 +203,16 @@ class ClusterSampler:
         }
         if types:
             self._subscriptions |= dict.fromkeys(types)
-            found = self._ask(broker, partial(ask_subscriptions, self._client, broker, types))
+            found = ask_subscriptions(self._client, broker, types)
             self._subscriptions |= found
             self._denied.update(group for group, topics in found.items() if topics is None)
             self._described.update(types)
+
+
+def _list_groups(client: Client, broker: int) -> list[ListGroupsResponse.ListedGroup]:
+    response = client.ask(ListGroupsRequest(), ListGroupsResponse, broker)
+    check(response.error_code)
+    return response.groups
 
 
 def _share_positions(

@@ -23,8 +23,8 @@ def sum_positions(positions: Collection[Position], partitions: int, now_s: float
     The result marks the total lag as a lower bound if the true lag may be higher. That happens in these cases:
 
     - A partition's end offset is unknown.
-    - The group has no committed offset in a partition. That partition's lag counts only the records that arrived after
-      the lag monitor first saw the group.
+    - The group has no committed offset in a partition that has had records. Such a partition does not count, as in
+      `group describe` and on the console's pages, because its consumer may have read any of the records.
     - Some partitions are missing from `positions`. For example, a group without members may have committed in only some
       partitions. This case counts only if the total lag is above 0.
 
@@ -34,9 +34,10 @@ def sum_positions(positions: Collection[Position], partitions: int, now_s: float
     lag, waited_s, is_lag_unknown, is_wait_unknown = 0, 0.0, False, False
     for each in positions:
         end = each.history.end
-        is_unknown = end is None or (not each.has_commit and each.committed > 0)
-        is_lag_unknown |= is_unknown
-        if end is None or (each.idle_inputs is not None and each.committed >= end):
+        if end is None or not each.has_commit:
+            is_lag_unknown |= end != 0
+            continue
+        if each.idle_inputs is not None and each.committed >= end:
             continue
         lag += max(0, ((each.history.unstable or each.history).end or end) - each.committed)
         if each.has_members == has_members and (waited := each.measure_wait(now_s)) is not None:

@@ -6,9 +6,10 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import NamedTuple
+from zlib import crc32
 
 from admin.diagnosis.down_nodes import NodeStates, list_replica_holders
-from admin.diagnosis.rates import OffsetSample, Rates
+from admin.diagnosis.rates import GroupLag, OffsetSample, Rates
 from admin.diagnosis.snapshot import Snapshot, Topic
 from gateway.console.charts.live_history import Point
 from protocol.extensions.group_lag import TimeLag
@@ -73,9 +74,33 @@ class ClusterView:
     def is_lag_whole(self) -> bool:
         """Whether the lag is known for every partition of every group."""
         groups = self.rates.groups
-        if self.sample.silent:
+        if self.sample.lacks_groups:
             return False  # Such a broker may coordinate groups that are not listed.
         return len(groups) == len(self.sample.states) and all(each.lag_is_whole for each in groups)
+
+    @cached_property
+    def readers(self) -> list[GroupLag]:
+        """The groups that read topics. Those of Kafka Connect and schema registries only share work."""
+        return [each for each in self.groups if each.group not in self.sample.non_consumers]
+
+    @cached_property
+    def groups(self) -> list[GroupLag]:
+        """All groups. With many groups, one poll reads the offsets of only some, and the others' lag is unknown."""
+        sample = self.sample
+        unread = [name for name in sample.states if name not in sample.positions]
+        return [*self.rates.groups, *(GroupLag(name, sample.states[name], 0, 0.0, False) for name in unread)]
+
+    @cached_property
+    def health_version(self) -> str:
+        """A value that changes when the poll sees a failure or a recovery, which outdates the last `doctor` check."""
+        partitions = [each for topic in self.snapshot.topics for each in topic.partitions]
+        facts = (
+            sorted(each.id for each in self.snapshot.brokers),
+            *map(sorted, (self.sample.silent, self.sample.without_ends, self.sample.without_groups)),
+            any(each.leader is None for each in partitions),
+            any(len(each.isr) < len(each.replicas) for each in partitions),
+        )
+        return f"{crc32(repr(facts).encode()):x}"
 
     def count_nodes(self, checked: NodeStates) -> NodeStates:
         """Returns which nodes are up and which are down, by combining two sources.
@@ -106,6 +131,10 @@ class ClusterView:
         """Returns the number of offsets in a partition; None if its leader does not respond."""
         end, start = self.sample.ends.get(partition), self.starts.get(partition)
         return None if end is None or start is None else max(0, end - start)
+
+    def sum_rates(self, topics: Iterable[str]) -> float:
+        """Returns how many records per second are written to these topics."""
+        return sum(self._speeds.get(each, 0.0) for each in topics)
 
     @cached_property
     def _speeds(self) -> Mapping[str, float]:

@@ -40,6 +40,8 @@ WATCHED_S: Final = 20.0
 """How long the console keeps polling the cluster after the last page request."""
 FIRST_POLL_S: Final = 15.0
 """How long a page waits for the first poll of the cluster."""
+SECOND_POLL_S: Final = 2.0
+"""How long a page that shows rates waits for the second poll."""
 FEW_PARTITIONS: Final = 500
 
 
@@ -71,6 +73,18 @@ class ClusterPoller:
                 raise self._failure
             assert self._cluster is not None
             return self._cluster
+
+    def await_rates(self) -> None:
+        """Waits briefly until `cluster` has rates, which takes two polls."""
+        with self._changed:
+            self._changed.wait_for(lambda: self._cluster is None or self._cluster.has_rates, SECOND_POLL_S)
+
+    def recall_health_version(self) -> str | None:
+        """Returns the last poll's `health_version` without waiting, or None if there is no poll."""
+        with self._changed:
+            if self._is_polling and self._failure is not None:
+                return "unreachable"
+            return None if self._cluster is None else self._cluster.health_version
 
     def refresh(self) -> None:
         """Discards the result of the last poll, and polls the cluster again.
@@ -142,7 +156,7 @@ class _Sampler:
         found = rates(self._before, sample, snapshot.topics, INTERNAL_TOPICS)
         has_rates = self._before is not None
         if has_rates:
-            self.points = append_sample(self.points, time.time(), found, sum_sizes(self._sizes), sample.silent)
+            self.points = append_sample(self.points, time.time(), found, sum_sizes(self._sizes), sample)
         self._before = sample
         # A copy, because the sampler keeps changing its snapshot.
         kept = Snapshot(
@@ -156,16 +170,17 @@ class _Sampler:
         )
 
     def _fetch_time_lags(self, snapshot: Snapshot, sample: OffsetSample) -> None:
-        asked = [each.id for each in snapshot.brokers if sample.states and each.id not in sample.silent]
+        asked = [each.id for each in snapshot.brokers if sample.states and each.id not in sample.lacks_groups]
         # The list shows those of a broker that fails as missing.
         found = self._client.map_successes(partial(ask_time_lags, self._client), asked)
         self._time_lags = {each.group: each.total for of_broker in found.values() for each in of_broker}
 
     def _fetch_log_sizes(self, snapshot: Snapshot, sample: OffsetSample) -> None:
+        failed = sample.lacks_ends
         wanted = {
             broker.id: dict.fromkeys(led, EARLIEST)
             for broker in snapshot.brokers
-            if broker.id not in sample.silent and (led := led_partitions(snapshot, broker.id))
+            if broker.id not in failed and (led := led_partitions(snapshot, broker.id))
         }
         # The next poll reports a broker that fails as unresponsive.
         starts = self._client.map_successes(lambda broker: offsets_from(self._client, broker, wanted[broker]), wanted)
@@ -174,7 +189,7 @@ class _Sampler:
             TopicPartition(topic.name, each.number): each.leader
             for topic in snapshot.topics
             for each in topic.partitions
-            if each.leader not in sample.silent
+            if each.leader not in failed
         }
         if not self._sizes and snapshot.topics is not self._topics:
             self._may_read_sizes = _may_describe_cluster(self._client)

@@ -60,6 +60,13 @@ class RequestContext(ExitStack):
     def cluster(self) -> ClusterView:
         return self.user_context.poller.cluster()
 
+    def await_rates(self) -> ClusterView:
+        """Returns `cluster`, for a page that shows rates. Just after the console was opened, they take a moment."""
+        if not self.cluster.has_rates:
+            self.user_context.poller.await_rates()
+            self.cluster = self.user_context.poller.cluster()
+        return self.cluster
+
     @cached_property
     def topic(self) -> Topic:
         """The topic that the URL's path names. Raises ClientError if the topic is missing or hidden from the user."""

@@ -46,6 +46,11 @@ class Age(msgspec.Struct, frozen=True, gc=False):
     group coordinator took its first lag sample.
     """
 
+    @property
+    def is_known(self) -> bool:
+        """Whether the age is worth showing. "At least 0s" says nothing."""
+        return self.seconds >= 1 or not self.is_lower_bound
+
 
 class TimeLag(msgspec.Struct, frozen=True, gc=False):
     progress: Progress

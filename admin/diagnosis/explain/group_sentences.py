@@ -149,7 +149,10 @@ def _describe_age(lags: Sequence[Lag]) -> str:
     if not times:
         return ""
     waited, moved = max(times, key=lambda each: each[0].seconds)
-    return f". The oldest unread record is {age_text(waited)} old, and its offset last moved {age_text(moved)} ago"
+    if waited.seconds < 1:
+        return ""
+    last_move = f", and its offset last moved {age_text(moved)} ago" if moved.is_known else ""
+    return f". The oldest unread record is {age_text(waited)} old{last_move}"
 
 
 def _describe_unknown_lag(facts: GroupFacts) -> Iterator[str]:

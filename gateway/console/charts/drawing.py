@@ -123,7 +123,10 @@ def draw(timeline: Timeline, lines: Mapping[str, Series], as_text: Callable[[flo
         )
         if len(lines) == 1:
             runs = _find_runs(map(bool, series))
-            areas = [f"{_trace(spans, heights, first, end)}V100H{spans[first][0]:g}Z" for first, end in runs]
+            areas = [
+                f"{_trace(spans, heights, first, end)}V100H{_find_xs(spans, heights, first)[0]:g}Z"
+                for first, end in runs
+            ]
     has_values = any(any(each) for each in lines.values())
     return Chart(
         tuple(drawn),
@@ -135,7 +138,7 @@ def draw(timeline: Timeline, lines: Mapping[str, Series], as_text: Callable[[flo
         start_ms=timeline.start_ms,
         end_ms=timeline.end_ms,
         step_ms=timeline.step_ms,
-        moments=_list_moments(timeline, [round(sum(each) / 2, 2) for each in spans], lines, as_text, top),
+        moments=_list_moments(timeline, [right for _, right in spans], lines, as_text, top),
         caveat=_find_caveat(moments[-1], lines[""][-1]) if "" in lines else "",
         placeholder="" if has_values else "No data",
     )
@@ -178,22 +181,28 @@ def _trace(spans: Sequence[tuple[float, float]], heights: Sequence[str | None], 
     """Returns the SVG path of a chart line through the points from index `first` to `end - 1`.
 
     Each point stands for a time interval. `spans` has each interval's left and right x coordinates. `heights` has each
-    interval's y coordinate, or None if the interval has no data. The line passes through the middle of each interval.
-    At both ends of the data, and next to a gap, the line continues to the interval's edge.
+    interval's y coordinate, or None if the interval has no data.
 
     The path ends with a stroke of zero length, so that a line with only one point is still visible.
     """
-    points = []
-    for index in range(first, min(end, len(spans))):
-        if (y := heights[index]) is not None:
-            left, right = spans[index]
-            xs = [round((left + right) / 2, 2)]
-            if index == 0 or heights[index - 1] is None:
-                xs.insert(0, left)
-            if index == len(spans) - 1 or heights[index + 1] is None:
-                xs.append(right)
-            points += [f"{x:g},{y}" for x in dict.fromkeys(xs)]
+    points = [
+        f"{x:g},{y}"
+        for index in range(first, min(end, len(spans)))
+        if (y := heights[index]) is not None
+        for x in _find_xs(spans, heights, index)
+    ]
     return f"M{'L'.join(points)}h0"
+
+
+def _find_xs(spans: Sequence[tuple[float, float]], heights: Sequence[str | None], index: int) -> list[float]:
+    """Returns the x coordinates at which a line has an interval's value.
+
+    A value belongs at the end of its interval, where it was sampled. Extending it sideways would make a rising line
+    look as if it had levelled off. Only a value without neighbours fills its interval, because a dot is hard to see.
+    """
+    left, right = spans[index]
+    is_alone = not any(heights[each] for each in (index - 1, index + 1) if 0 <= each < len(heights))
+    return [left, right] if is_alone and left != right else [right]
 
 
 def _shade(timeline: Timeline, flags: Iterable[bool]) -> str:

@@ -5,10 +5,10 @@ module does no I/O.
 from __future__ import annotations
 
 from array import array
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
-from admin.diagnosis.rates import Rates
+from admin.diagnosis.rates import OffsetSample, Rates
 from admin.series import Value
 
 SHOWN_S: Final = 300.0
@@ -40,8 +40,10 @@ class Point(NamedTuple):
     group_lags: Figures
     partial_lags: frozenset[str]
     """The groups whose total lag is incomplete, because the lag of at least one partition is unknown."""
-    silent_brokers: tuple[int, ...] = ()
-    """The brokers that did not respond to the poll."""
+    lacks_ends: tuple[int, ...] = ()
+    """The brokers whose end offsets are missing from the poll."""
+    lacks_groups: tuple[int, ...] = ()
+    """The brokers whose groups are missing from the poll."""
 
     def qualify(self, number: float | None, source: str, name: str | None) -> Value | None:
         """Wraps a number from this poll in a `Value`, which also says whether the number is based on incomplete data.
@@ -52,12 +54,13 @@ class Point(NamedTuple):
         """
         if source == "groups" and name is not None:
             return None if number is None else Value(number, name in self.partial_lags)
-        is_partial = bool(self.silent_brokers or (source == "groups" and self.partial_lags))
-        return None if number is None else Value(number, is_partial, self.silent_brokers)
+        missing = tuple(sorted({*self.lacks_ends, *self.lacks_groups})) if source == "groups" else self.lacks_ends
+        is_partial = bool(missing or (source == "groups" and self.partial_lags))
+        return None if number is None or (missing and not number) else Value(number, is_partial, missing)
 
 
 def append_sample(
-    points: Sequence[Point], at_s: float, rates: Rates, size: int | None, silent_brokers: Iterable[int] = ()
+    points: Sequence[Point], at_s: float, rates: Rates, size: int | None, sample: OffsetSample | None = None
 ) -> tuple[Point, ...]:
     """Returns `points` plus a new chart point for the poll at the time `at_s`.
 
@@ -73,7 +76,8 @@ def append_sample(
         _figures({each.topic: each.records_per_s for each in rates.topics}, last.topic_rates if last else None),
         _figures({each.group: each.lag for each in rates.groups}, last.group_lags if last else None),
         last.partial_lags if last and last.partial_lags == partial else partial,
-        tuple(sorted(silent_brokers)),
+        tuple(sorted(sample.lacks_ends)) if sample else (),
+        tuple(sorted(sample.lacks_groups)) if sample else (),
     )
     return (*(each for each in points[1 - POINTS_MAX :] if 0 < at_s - each.at_s <= SHOWN_S), new)
 

@@ -33,7 +33,9 @@ def _of_nodes(
     title: str, read: Callable[[NodeValues], float | None], as_text: Callable[[float], str], *, is_rate: bool = False
 ) -> Metric:
     def read_lines(series: ClusterSeries) -> Mapping[str, Series]:
-        return {f"Broker {each}": series.read_node(each, read, is_rate=is_rate) for each in series.replies}
+        # A broker that is down keeps its line, so that the others keep their colours.
+        brokers = sorted(series.find_registered_brokers().union(series.replies))
+        return {f"Broker {each}": series.read_node(each, read, is_rate=is_rate) for each in brokers}
 
     return Metric(title, "node", "node", read_lines, as_text)
 

@@ -3,6 +3,9 @@
 The lag of a healthy group rises between commits, and drops at each commit, so two single values say little. This module
 compares the first part of the period with the last part. The lag is growing only if every value in the last part is
 above every value in the first part. The lag is shrinking only in the opposite case.
+
+Samples that are a minute apart can still rise for a while by chance, if each comes a little later after a commit. Such
+a rise is at most what arrives between two commits, so a change of that size is no trend.
 """
 
 from __future__ import annotations
@@ -17,29 +20,44 @@ from protocol.extensions.group_lag import Progress
 WINDOW_MINUTES: Final = 5
 SPAN_S_MIN: Final = 120.0
 END_S_MIN: Final = 60.0
+SAMPLES_MIN: Final = 4
+NOISE_S: Final = 10.0
+"""A lag may vary by the records that arrive in this time. It is twice the clients' default interval of commits."""
+NOISE_RECORDS_MIN: Final = 10
 
 LagHistory: TypeAlias = Sequence[tuple[float, float]]
 """A group's lag over time, as (seconds, lag) pairs, oldest first."""
 
 
-def measure_trend(group: GroupLag, history: LagHistory, progress: Progress | None) -> float | None:
+def is_long_enough(history: LagHistory) -> bool:
+    return len(history) >= SAMPLES_MIN and history[-1][0] - history[0][0] >= SPAN_S_MIN
+
+
+def measure_trend(
+    group: GroupLag, history: LagHistory, progress: Progress | None, written_per_s: float
+) -> float | None:
     """Returns how fast a group's lag is growing, in records per second.
 
     The result is negative if the lag is shrinking, 0 if it is steady, and None if the trend is unknown.
+    `written_per_s` is the rate at which the group's topics get records.
     """
     if not group.lag_is_whole:
         return None
-    if not group.lag or progress is Progress.KEEPING_UP:
+    if not group.lag:
         return 0.0
-    if not history or (span_s := history[-1][0] - history[0][0]) < SPAN_S_MIN:
+    if not is_long_enough(history):
         return None
+    span_s = history[-1][0] - history[0][0]
     end_s = max(END_S_MIN, span_s / 3)
     first = [lag for at_s, lag in history if at_s - history[0][0] < end_s]
     last = [lag for at_s, lag in history if history[-1][0] - at_s < end_s]
     slope = linear_regression([at_s for at_s, _ in history], [lag for _, lag in history]).slope
-    # The progress is more recent, and is that of the worst partition. A page must not show the opposite beside it.
     if min(*last, group.lag) > max(first) and slope > 0:
-        return None if progress is Progress.CATCHING_UP else slope
-    if max(*last, group.lag) < min(first) and slope < 0:
-        return None if progress in (Progress.FALLING_BEHIND, Progress.STUCK) else slope
-    return 0.0
+        opposite = {Progress.CATCHING_UP}
+    elif max(*last, group.lag) < min(first) and slope < 0:
+        opposite = {Progress.FALLING_BEHIND, Progress.STUCK}
+    else:
+        return 0.0
+    is_noise = abs(slope) * span_s <= max(NOISE_RECORDS_MIN, NOISE_S * written_per_s)
+    # The progress is more recent, and is that of the worst partition. A page must not show the opposite beside it.
+    return None if is_noise or progress in opposite else slope

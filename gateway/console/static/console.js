@@ -63,19 +63,35 @@ async function keepLive() {
     const isWhole = page && $("[data-live]", page);
     $("#stale").hidden = Boolean(isWhole);
     if (!isWhole) $("#stale").textContent = `This page is out of date. ${page ? problemIn(page) : NO_ANSWER}`;
-    else if (here === location.href && !isPressed) for (const each of $$("[data-live]")) renew(each, page);
+    else if (here === location.href && !isPressed) {
+      for (const each of $$("[data-live]")) renew(each, page);
+      for (const each of $$("[data-load][data-version]")) expire(each, page);
+    }
   }
+}
+
+// The rest of the page has changed in a way that this part may contradict. So it says that it is loading again.
+function expire(element, page) {
+  const { version } = page.getElementById(element.id).dataset;
+  if (version === element.dataset.version) return;
+  element.dataset.version = version;
+  renew(element, page);
+  element.dispatchEvent(new Event("expired"));
 }
 
 // Fills a part that takes long, so that the page need not wait for it.
 async function keepLoaded(element) {
+  let wake = null;
+  element.addEventListener("expired", () => wake?.());
   for (let isFirst = true; ; isFirst = false) {
     if (isFirst || !document.hidden) {
+      const { version } = element.dataset;
       const page = await pageAt(element.dataset.load).catch(() => null);
+      if (version !== element.dataset.version) continue;
       if (page?.getElementById(element.id)) renew(element, page);
       else element.replaceChildren(problem(page ? problemIn(page) : NO_ANSWER));
     }
-    await pause(AGAIN_MS);
+    await new Promise((done) => setTimeout((wake = done), AGAIN_MS));
   }
 }
 

@@ -14,7 +14,7 @@ FEW: Final = 8
 
 
 def overview(context: RequestContext) -> Mapping[str, Any]:
-    cluster = context.cluster
+    cluster = context.await_rates()
     rows = [row for row in cluster.rows if row.name not in INTERNAL_TOPICS]
     charts = chart_panel(
         context,
@@ -27,9 +27,10 @@ def overview(context: RequestContext) -> Mapping[str, Any]:
         "charts": charts,
         "partitions": sum(row.partitions for row in rows),
         "busiest": sorted(rows, key=lambda row: (-row.records_per_s, -(row.size or 0)))[:FEW],
-        "behind": sorted(cluster.rates.groups, key=charts.find_peak, reverse=True)[:FEW],
+        "behind": sorted(cluster.readers, key=charts.find_peak, reverse=True)[:FEW],
     }
 
 
 def findings(context: RequestContext) -> Mapping[str, Any]:
-    return {"report": context.user_context.doctor.report()}
+    user = context.user_context
+    return {"report": user.doctor.report(user.poller.recall_health_version())}

@@ -247,7 +247,7 @@ def test_lag_and_its_chart_update_automatically(page: Page, served: Served) -> N
 
 def test_a_group_without_consumers_has_a_page(page: Page) -> None:
     assert "is not a consumer group" in visit(page, "/group?id=schema-registry")
-    visit(page, "/groups?q=schema-registry")
+    visit(page, "/groups?q=schema-registry&all=1")
     expect(page.locator("#list td").nth(2)).to_have_text("0")
 
 

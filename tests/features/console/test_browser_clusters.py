@@ -13,10 +13,10 @@ from client.client import Client
 from client.settings import settings_of
 from client.topics import NewTopic, topic_names
 from tests.features.console import shop
-from tests.features.console.browser import faults, log_in, serving, tab, visit
+from tests.features.console.browser import PHONE, faults, log_in, serving, tab, visit
 from tests.features.console.conftest import Served
 from tests.features.console.tour import EMPTY, OF_TOPIC
-from tests.support.cluster import running_cluster
+from tests.support.cluster import COMBINED, Cluster, running_cluster
 from tests.support.node import running_node
 from tests.support.secured_cluster import ADMIN, PASSWORD, SecuredCluster
 from tests.support.waiting import wait_until
@@ -70,12 +70,50 @@ def test_certificates_logins_over_tls_and_a_node_that_is_down(browser: Browser, 
             expect(page.get_by_text("3 not in sync")).to_be_visible()
             for each in (*EMPTY, *(f"/topics/lonely{tab}" for tab in OF_TOPIC)):
                 visit(page, each)
-            for each, text in (("/", "critical"), ("/nodes", "fenced"), ("/topics/lonely", "Without a leader")):
+            for each, text in (("/", "critical"), ("/nodes", "down"), ("/topics/lonely", "Without a leader")):
                 assert text in visit(page, each)
                 assert faults(page) == []
             first.kill()
             second.kill()
             expect(page.locator("#stale, #silent .problem").locator("visible=true").first).to_be_visible()
+
+
+WATCH_FOR_CONTRADICTIONS = """() => {
+    window.contradictions = [];
+    new MutationObserver(() => {
+        const text = document.querySelector("main").textContent;
+        const isHealthy = text.includes("Nothing is wrong");
+        if (text.includes("0 of 3") || (isHealthy && !text.includes("3 of 3"))) contradictions.push(text);
+    }).observe(document.body, { childList: true, subtree: true });
+}"""
+
+
+def test_the_overview_agrees_with_itself_while_nodes_fail_and_return(browser, tmp_path):
+    extra = {"barnabas.series.interval.ms": "1000"}
+    with running_cluster(Cluster(tmp_path, dict.fromkeys((1, 2, 3), COMBINED), extra)) as cluster:
+        first, second, third = cluster.brokers
+        with Client(parse_addresses(first.bootstrap)) as client:
+            shop.create(client, NewTopic("orders", 3, 3))
+        with serving("console", "-b", first.bootstrap) as address, tab(browser, address, **PHONE) as page:
+            visit(page, "/")
+            header, card = page.locator("#facts"), page.locator("#findings")
+            expect(card).to_contain_text("Nothing is wrong")
+            page.evaluate(WATCH_FOR_CONTRADICTIONS)
+            second.kill()
+            expect(header).to_contain_text("2 of 3 nodes up")
+            expect(card.locator("summary", has_text="Node 2")).to_be_in_viewport()
+            with tab(browser, address) as nodes:
+                visit(nodes, "/nodes")
+                expect(nodes.locator("tr", has_text="Broker 2")).to_contain_text("down")
+                expect(nodes.locator(".legend .line-2")).to_have_text("Broker 3")
+            third.kill()
+            expect(header).to_contain_text("1 of 3 nodes up")
+            expect(card.locator("summary", has_text="Nodes 2 and 3")).to_be_in_viewport()
+            assert faults(page) == []
+            second.start()
+            third.start()
+            expect(card).to_contain_text("Nothing is wrong")
+            assert page.evaluate("contradictions") == []
 
 
 def test_five_thousand_topics(browser: Browser, served: Served) -> None:

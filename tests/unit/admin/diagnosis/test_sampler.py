@@ -1,15 +1,58 @@
-"""How often `top` and the console ask for the subscriptions of a group."""
+"""What `top` and the console ask the brokers, and what they conclude from a failure."""
 
+from contextlib import nullcontext
 from types import SimpleNamespace
 
 import pytest
 
 from admin.diagnosis import sampler
 from admin.diagnosis.rates import rates
+from client.errors import UnreachableError
 from protocol.ids import TopicPartition
 from tests.unit.admin.diagnosis.healthy import broker, topic
 
 ORDERS = TopicPartition("orders", 0)
+
+
+def client_of(ask):
+    return SimpleNamespace(
+        retry=lambda attempt: SimpleNamespace(cluster_id="id"), ask=ask, timeout=nullcontext, learn=lambda _: None
+    )
+
+
+@pytest.mark.parametrize(
+    ("hanging", "expected"),
+    [
+        ({"ListGroupsRequest"}, ([], [], [1])),
+        ({"ListOffsets"}, ([], [1], [])),
+        ({"ListGroupsRequest", "ListOffsets", "MetadataRequest"}, ([1], [], [])),
+    ],
+)
+def test_a_broker_is_silent_only_if_it_answers_nothing(monkeypatch, hanging, expected):
+    timeouts, now_s = [], 0.0
+
+    def answer(name, to, response):
+        if to == 1 and name in hanging:
+            timeouts.append(name)
+            raise UnreachableError("no answer in time") from TimeoutError()
+        return response
+
+    def describe(sample):
+        return [*sample.silent], [*sample.without_ends], [*sample.without_groups]
+
+    nothing, ends = SimpleNamespace(error_code=0, groups=[]), {ORDERS: SimpleNamespace(offset=9)}
+    monkeypatch.setattr(sampler, "brokers_of", lambda _: [broker(1), broker(2), broker(3)])
+    monkeypatch.setattr(sampler, "topics_of", lambda _: [topic("orders", partitions=1)])
+    monkeypatch.setattr(sampler, "offsets_from", lambda _, to, wanted: answer("ListOffsets", to, ends))
+    client = client_of(lambda request, _, to: answer(type(request).__name__, to, nothing))
+    cluster = sampler.ClusterSampler(client, lambda: now_s)
+    for _ in range(3):
+        sample = cluster.sample()
+        assert describe(sample) == expected
+        assert bool(sample.ends) == ("ListOffsets" not in hanging)
+    assert len(timeouts) == len(set(timeouts))
+    hanging, now_s = (), sampler.SILENT_S
+    assert describe(cluster.sample()) == ([], [], [])
 
 
 @pytest.mark.parametrize(
@@ -22,11 +65,8 @@ def test_subscriptions_are_read_once_per_refresh_and_never_again_after_a_denial(
 ):
     asked, topics = [], [topic("orders", partitions=1)]
     listed = SimpleNamespace(group_id="g", group_state="Stable", group_type="consumer", protocol_type="consumer")
-    client = SimpleNamespace(
-        retry=lambda attempt: SimpleNamespace(cluster_id="id"), ask=lambda *_: SimpleNamespace(groups=[listed])
-    )
-    monkeypatch.setattr(sampler.ClusterSampler, "_ask", lambda self, broker, request: request())
-    monkeypatch.setattr(sampler, "brokers_of", lambda _: [broker(1)])
+    client = client_of(lambda *_: SimpleNamespace(error_code=0, groups=[listed]))
+    monkeypatch.setattr(sampler, "brokers_of", lambda _: [broker(1), broker(2), broker(3)])
     monkeypatch.setattr(sampler, "topics_of", lambda _: topics)
     monkeypatch.setattr(sampler, "offsets_from", lambda *_: {ORDERS: SimpleNamespace(offset=9)})
     monkeypatch.setattr(sampler, "_positions_of", lambda *_: {"g": {ORDERS: 4}})
