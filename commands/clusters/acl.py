@@ -119,7 +119,7 @@ _COLUMNS: Final = (
     Column("operation", "may"),
     Column("kind", "of"),
     Column("name"),
-    Column("host", "from"),
+    Column("host", "from", is_message=True),
 )
 
 

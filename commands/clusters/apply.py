@@ -18,7 +18,12 @@ from common.exits import FAILED, OK
 from common.listing import some_of
 
 JSON_SCHEMA: Final = Path(__file__).parents[1] / "cluster_file" / "schema.json"
-_COLUMNS: Final = (*map(Column, ("kind", "name", "action")), Column("old", "from"), Column("new", "to"), Column("risk"))
+_COLUMNS: Final = (
+    *map(Column, ("kind", "name", "action")),
+    Column("old", "from", min_width=10),
+    Column("new", "to", min_width=10),
+    Column("risk", is_message=True),
+)
 
 
 def add_apply(parser: argparse.ArgumentParser) -> None:

@@ -62,9 +62,9 @@ _OF_POINT: Final = (
     Column("time"),
     Column("complete"),
     Column("clean_stop"),
-    Column("restore_of"),
-    Column("generation"),
-    Column("deleted_topics"),
+    Column("restore_of", drop_order=2),
+    Column("generation", drop_order=1),
+    Column("deleted_topics", is_message=True),
 )
 _OF_VERIFICATION: Final = (
     Column("intact"),

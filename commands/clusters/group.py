@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import argparse
+import sys
+import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from admin.offsets import (
@@ -114,19 +116,44 @@ def _add_change_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--dry-run", action="store_true", help="only show the new offsets")
 
 
+_LIST_COLUMNS = (
+    Column("group"),
+    Column("state", drop_order=8),
+    Column("type", drop_order=1),
+    Column("lag", is_number=True),
+    *PROGRESS_COLUMNS,
+)
+
+
 def _run_list(options: argparse.Namespace) -> int:
-    wanted = wanted_states(options, _STATES)
+    wanted, form = wanted_states(options, _STATES), output_format(options)
     with client_of(options) as client:
         reader = PartialReader(client)
         groups = _find_groups(client, options.names, reader, with_others=options.all)
-        lags = reader.time_lags()
+        time_lags = reader.time_lags()
+        lags = _format_lags(client) if groups and form is OutputMode.TABLE else {}
     rows = (
-        {"group": name, "state": group.state, "type": group.type, **progress_fields(lags.get(name))}
+        {"group": name, "state": group.state, "type": group.type, **progress_fields(time_lags.get(name))}
+        | ({"lag": lags[name]} if name in lags else {})
         for name, group in groups.items()
         if (not wanted or group.state.lower() in wanted) and (not options.type or group.type in options.type)
     )
-    show(rows, (Column("group"), Column("state"), Column("type"), *PROGRESS_COLUMNS), output_format(options))
+    show(rows, _LIST_COLUMNS, form)
     return OK if reader.is_complete else FAILED
+
+
+def _format_lags(client: Client) -> dict[str, str]:
+    """Returns the lag of each group for which it is known, with a few requests to each broker."""
+    from admin.diagnosis.rates import rates
+    from admin.diagnosis.sampler import ClusterSampler
+
+    sampler = ClusterSampler(client, time.monotonic, groups_at_once=sys.maxsize)
+    groups = rates(None, sampler.sample(), sampler.snapshot.topics).groups
+    return {
+        each.group: f"{'at least ' * (not each.lag_is_whole)}{each.lag}"
+        for each in groups
+        if each.lag or each.lag_is_whole
+    }
 
 
 def _lag_text(row: Row) -> str:
@@ -147,18 +174,25 @@ def _lag_text(row: Row) -> str:
 _GROUP = (Column("group"), Column("state"), Column("assignor"), Column("coordinator"))
 _FACTS = (*_GROUP, Column("lag", of_row=_lag_text))
 _TYPE = Column("type")
-_MEMBER = (Column("member"), Column("instance"), Column("client"), Column("host"))
+_MEMBER_ID = Column("member", min_width=13)
+_MEMBER = (_MEMBER_ID, Column("instance"), Column("client", min_width=13, drop_order=3), Column("host", drop_order=4))
 _COUNT = Column("partitions", is_number=True)
-_LAG = (Column("topic"), *(Column(key, is_number=True) for key in ("partition", "offset", "end_offset", "lag")))
-_PARTITIONS = (*_LAG, Column("member"), *PROGRESS_COLUMNS)
+_LAG = (
+    Column("topic"),
+    Column("partition", is_number=True),
+    Column("offset", is_number=True, drop_order=5),
+    Column("end_offset", is_number=True, drop_order=3),
+    Column("lag", is_number=True),
+)
+_PARTITIONS = (*_LAG, _MEMBER_ID._replace(drop_order=4), *PROGRESS_COLUMNS)
 _TASKS = ("active", "standby", "warmup")
 _TABLES: Mapping[object, tuple[Sequence[Column], Sequence[Column], Sequence[Column]]] = {
-    None: ((*_FACTS, *PROGRESS_COLUMNS), (*_MEMBER, Column("protocol"), _COUNT), _PARTITIONS),
+    None: ((*_FACTS, *PROGRESS_COLUMNS), (*_MEMBER, Column("protocol", drop_order=1), _COUNT), _PARTITIONS),
     CLASSIC: ((*_GROUP, _TYPE, Column("protocol")), _MEMBER, ()),
     SHARE: ((*_FACTS, _TYPE), (_MEMBER[0], *_MEMBER[2:], _COUNT), (*_LAG, Column("members", is_number=True))),
     STREAMS: (
         (*_FACTS, _TYPE, Column("topology_epoch"), Column("missing_topics"), *PROGRESS_COLUMNS),
-        (*_MEMBER, *(Column(f"{role}_tasks") for role in _TASKS)),
+        (*_MEMBER, *(Column(f"{role}_tasks", min_width=10) for role in _TASKS)),
         _PARTITIONS,
     ),
 }
@@ -364,7 +398,7 @@ _CHANGE_COLUMNS = (
     Column("partition", is_number=True),
     Column("offset", "offset now", is_number=True),
     Column("new_offset", is_number=True),
-    Column("change", is_number=True),
+    Column("change", is_number=True, drop_order=1),
 )
 
 

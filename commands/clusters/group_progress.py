@@ -27,13 +27,12 @@ def progress_fields(group: GroupLag | None, partition: str | None = None) -> Row
 
 def _format_age(name: str, suffix: str, row: Row) -> str:
     age_ms = row[f"{name}_ms"]
-    if not isinstance(age_ms, int):
-        return NOTHING
-    return age_text(Age(age_ms / 1000, bool(row[f"{name}_is_lower_bound"]))) + suffix
+    age = Age(age_ms / 1000, bool(row[f"{name}_is_lower_bound"])) if isinstance(age_ms, int) else None
+    return age_text(age) + suffix if age and age.is_known else NOTHING
 
 
 PROGRESS_COLUMNS: Final = (
-    Column("progress"),
-    Column("waited", of_row=partial(_format_age, "waited", "")),
-    Column("moved", of_row=partial(_format_age, "moved", " ago")),
+    Column("progress", drop_order=7),
+    Column("waited", of_row=partial(_format_age, "waited", ""), drop_order=6),
+    Column("moved", of_row=partial(_format_age, "moved", " ago"), drop_order=2),
 )

@@ -33,9 +33,9 @@ _COLUMNS: Final = (
     Column("topic"),
     Column("partition", is_number=True),
     Column("offset", is_number=True),
-    Column("failed"),
-    Column("origin"),
-    Column("result"),
+    Column("failed", drop_order=1),
+    Column("origin", drop_order=2),
+    Column("result", is_message=True),
 )
 
 

@@ -47,6 +47,8 @@ When a profile is printed, `is_secret` decides which values to hide. That functi
 and does not know most client properties. These suffixes override `is_secret`, so that harmless values stay visible.
 """
 
+_LIST_COLUMNS = (Column("profile"), Column("in_use"), Column("brokers", min_width=24), Column("registry", drop_order=1))
+
 
 def add(parser: argparse.ArgumentParser) -> None:
     actions = parser.add_subparsers(title="actions", metavar="ACTION", required=True)
@@ -119,14 +121,14 @@ def _list(options: argparse.Namespace) -> int:
                 "registry": properties.get(REGISTRY_URL),
             }
         )
-    show(rows, [Column(key) for key in ("profile", "in_use", "brokers", "registry")], output_format(options))
+    show(rows, _LIST_COLUMNS, output_format(options))
     return OK
 
 
 def _show(options: argparse.Namespace) -> int:
     name = _name(options)
     rows = [{"profile": name, "key": key, "value": value} for key, value in _without_secrets(_read(name)).items()]
-    show(rows, [Column("key"), Column("value")], output_format(options))
+    show(rows, (Column("key"), Column("value", min_width=16)), output_format(options))
     note(f"Profile {name} is in {profiles.profile_path(name)}.", output_format(options))
     return OK
 

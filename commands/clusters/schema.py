@@ -158,7 +158,7 @@ def _version_rows(registry: Registry, subject: str, options: argparse.Namespace)
             raise
 
 
-_REFERENCES = (Column("name", "reference"), Column("subject"), Column("version", is_number=True))
+_REFERENCES = (Column("name", "reference", min_width=16), Column("subject"), Column("version", is_number=True))
 
 
 def _run_show(options: argparse.Namespace) -> int:
@@ -288,7 +288,7 @@ def _run_delete(options: argparse.Namespace) -> int:
                 rows.append({"subject": name, "versions": _delete(registry, name, options), "result": result})
             except RegistryRefusedError as error:
                 attempts.fail(name, error)
-    show(rows, (Column("subject"), Column("versions"), Column("result")), output_format(options))
+    show(rows, (Column("subject"), Column("versions", min_width=10), Column("result")), output_format(options))
     return attempts.code
 
 

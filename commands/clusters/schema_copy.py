@@ -22,7 +22,12 @@ from common.exits import OK
 from common.listing import some_of
 from common.quantities import pluralize
 
-_COLUMNS: Final = (Column("subject"), Column("version", is_number=True), Column("id", is_number=True), Column("change"))
+_COLUMNS: Final = (
+    Column("subject"),
+    Column("version", is_number=True),
+    Column("id", is_number=True),
+    Column("change", is_message=True),
+)
 
 
 def run(options: argparse.Namespace) -> int:

@@ -144,9 +144,9 @@ _TIERED_FACTS = (
 )
 _TIERED_PARTITIONS = (
     *_PARTITIONS[:-2],
-    Column("local_start_offset", "local start", is_number=True),
+    Column("local_start_offset", "local start", is_number=True, drop_order=1),
     _PARTITIONS[-2],
-    Column("bytes", "local size", is_number=True, text=size_text),
+    Column("bytes", "local size", is_number=True, text=size_text, drop_order=2),
     Column("remote_bytes", "remote size", is_number=True, text=size_text),
 )
 

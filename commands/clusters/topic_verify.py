@@ -23,7 +23,7 @@ _COLUMNS = (
     Column("partition", is_number=True),
     Column("segments", is_number=True),
     Column("result"),
-    Column("problem"),
+    Column("problem", is_message=True),
 )
 
 

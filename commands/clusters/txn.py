@@ -84,8 +84,8 @@ def add(parser: argparse.ArgumentParser) -> None:
 _LIST_COLUMNS = (
     Column("id"),
     Column("state"),
-    Column("producer_id", is_number=True),
-    Column("coordinator", is_number=True),
+    Column("producer_id", is_number=True, drop_order=2),
+    Column("coordinator", is_number=True, drop_order=1),
 )
 
 
@@ -137,7 +137,7 @@ def _transaction_row(found: Transaction) -> Row:
 _HANGING_COLUMNS = (
     Column("topic"),
     *(Column(key, is_number=True) for key in ("partition", "start_offset", "producer_id", "producer_epoch")),
-    Column("last_record"),
+    Column("last_record", drop_order=1),
 )
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any, Final, TextIO
 
@@ -20,6 +20,7 @@ from common.interrupts import cleanup_on_interrupt
 
 TABLE_ROWS_MAX: Final = 10_000
 FORMATS: Final = {".parquet": "parquet", ".csv": "csv", ".json": "json", ".jsonl": "json", ".ndjson": "json"}
+_TEXT_WIDTH_MIN: Final = 12
 _FETCH_ROWS: Final = 64
 """The number of result rows fetched at a time. It is small, because a single row may be megabytes in size."""
 _NON_FINITE_WORDS: Final = ("NaN", "nan", "Inf", "inf")
@@ -33,14 +34,7 @@ def print_result(db: duckdb.DuckDBPyConnection, text: str, mode: OutputMode) -> 
         _write_json(db, text, sys.stdout)
         return
     result = db.sql(text)
-    columns = [
-        Column(
-            str(index),
-            escape(name),
-            is_number=str(kind).rstrip("(,0123456789)").endswith(("INT", "INTEGER", "DOUBLE", "DECIMAL")),
-        )
-        for index, (name, kind) in enumerate(zip(result.columns, result.types, strict=True))
-    ]
+    columns = list_columns(result.columns, [str(each) for each in result.types])
     rows = db.execute("select columns(*)::text from query(?)", [text]).fetchmany(TABLE_ROWS_MAX + 1)
     show(({str(index): cell for index, cell in enumerate(row)} for row in rows[:TABLE_ROWS_MAX]), columns, mode)
     if len(rows) > TABLE_ROWS_MAX:
@@ -48,6 +42,16 @@ def print_result(db: duckdb.DuckDBPyConnection, text: str, mode: OutputMode) -> 
             f"WARN Only the first {TABLE_ROWS_MAX} rows are shown. Use --json or --into to get all rows.",
             file=sys.stderr,
         )
+
+
+def list_columns(names: Sequence[str], types: Sequence[str]) -> list[Column]:
+    """Returns the table's columns. A narrow terminal shortens texts, and then leaves out columns from the right."""
+    columns = []
+    for index, (name, kind) in enumerate(zip(names, types, strict=True)):
+        is_number = kind.rstrip("(,0123456789)").endswith(("INT", "INTEGER", "DOUBLE", "DECIMAL"))
+        min_width = 0 if is_number or kind.startswith(("TIME", "DATE", "FLOAT")) else _TEXT_WIDTH_MIN
+        columns.append(Column(str(index), escape(name), is_number, drop_order=len(names) - index, min_width=min_width))
+    return columns
 
 
 def write_result(db: duckdb.DuckDBPyConnection, text: str, file: Path, formulas: FormulaGuard, group_rows: int) -> None:

@@ -63,6 +63,12 @@ class Column(NamedTuple):
     """
     of_row: Callable[[Row], str] | None = None
     """A function that formats the cell from the whole row, for a cell that depends on other values in its row."""
+    drop_order: int = 0
+    """If a terminal is too narrow, columns with 1 are left out first, then those with 2. With 0, it always stays."""
+    min_width: int = 0
+    """The width to which a terminal may shorten the cells. Leave it 0 for numbers, and names that users must type."""
+    is_message: bool = False
+    """Whether a cell that does not fit is printed below its row. Such a column must be the last."""
 
     def title(self) -> str:
         return self.heading or self.key.replace("_", " ")

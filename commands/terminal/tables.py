@@ -1,97 +1,92 @@
-"""Prints tables in the style of the `rich` library.
+"""Prints tables in the style of the `rich` library, which itself is too slow for long ones: half a millisecond per row.
 
-`rich` takes half a millisecond per row, which is too slow for long tables. So `rich` only computes the column widths
-and draws the header, and the rows are printed as padded strings.
+`fitting.py` decides what a narrow terminal shows.
 """
 
 from __future__ import annotations
 
+import re
 import sys
 from collections.abc import Iterable, Iterator, Sequence
-from functools import lru_cache
 from itertools import zip_longest
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-from rich.box import SIMPLE_HEAD
-from rich.cells import cell_len
-from rich.console import Console, ConsoleOptions, RenderResult
-from rich.measure import Measurement
-from rich.table import Table
-from rich.text import Text
+from rich.cells import set_cell_size
+from rich.console import Console
+from rich.style import Style
 
-if TYPE_CHECKING:
-    from commands.terminal.rows import Column
+from commands.terminal.fitting import Layout, fit_table, text_width
+from commands.terminal.rows import Column
 
-_GAP: Final = "   "
-"""The column separator."""
-
-
-class _Widest:
-    """A placeholder for a column's widest cell while `rich` lays out the header. It records the width that the column
-    gets.
-    """
-
-    def __init__(self, wanted: int) -> None:
-        self.width = wanted
-
-    def __rich_measure__(self, _: Console, options: ConsoleOptions) -> Measurement:
-        return Measurement(1, self.width).with_maximum(options.max_width)
-
-    def __rich_console__(self, _: Console, options: ConsoleOptions) -> RenderResult:
-        self.width = options.max_width
-        yield ""
+_INDENT: Final = "    "
+_WORD: Final = re.compile(r"(?:`[^`]*`|\S)+")
+"""A command in backticks counts as one word, so that it can be copied."""
 
 
 class Printer:
-    """Prints tables to standard output. Lines are wrapped only on a terminal."""
+    """Formats tables for standard output. Only a terminal limits their width."""
 
-    def __init__(self) -> None:
-        self._console = Console(highlight=False, width=None if sys.stdout.isatty() else sys.maxsize)
-        self._head = lru_cache(maxsize=1024)(self._draw_head)  # Small tables often have identical headers.
+    def __init__(self, width: int | None = None) -> None:
+        console = Console()
+        self._width = width or (console.width if sys.stdout.isatty() else sys.maxsize)
+        self._heading_style = Style(bold=True) if console.color_system else Style()
+        self._rule, self._ellipsis = ("-", "...") if console.options.ascii_only else ("─", "…")
 
     def print(self, columns: Sequence[Column], rows: Sequence[Sequence[str]]) -> None:
-        widest = tuple(max(map(_width, texts)) for texts in zip(*rows, strict=True)) or (0,) * len(columns)
-        head, widths = self._head(tuple(columns), widest)
-        shapes = [(width, column.is_number) for width, column in zip(widths, columns, strict=True)]
-        sys.stdout.write(head)
-        sys.stdout.writelines(line for row in rows for line in self._lines(row, shapes))
+        sys.stdout.writelines(f"{line}\n" for line in self.format(columns, rows))
 
-    def _draw_head(self, columns: tuple[Column, ...], widest: tuple[int, ...]) -> tuple[str, list[int]]:
-        """Returns the table's header as text, and the widths of the columns."""
-        table = Table(box=SIMPLE_HEAD, pad_edge=False, show_edge=False)
-        for column in columns:
-            table.add_column(column.title(), justify="right" if column.is_number else "left", overflow="fold")
-        cells = [_Widest(width) for width in widest]
-        table.add_row(*cells)
-        with self._console.capture() as capture:
-            self._console.print(table)
-        *head, _, _ = capture.get().split("\n")
-        return "".join(f"{line}\n" for line in head), [cell.width for cell in cells]
+    def format(self, columns: Sequence[Column], rows: Sequence[Sequence[str]]) -> Iterator[str]:
+        layout = fit_table(columns, rows, self._width)
+        for index in layout.constant:
+            yield f"{columns[index].title()}: {rows[0][index]}"
+        yield from self._format_head(columns, layout)
+        is_shortened = False
+        for row in rows:
+            cells, below = [], []
+            for index, width in layout.widths.items():
+                cell = row[index]
+                if text_width(cell) > width and not columns[index].min_width:
+                    below += _wrap(f"{columns[index].title()}: {cell}", self._width - len(_INDENT))
+                    cell = ""
+                elif text_width(cell) > width:
+                    cell, is_shortened = self._shorten(cell, width), True
+                cells.append(cell)
+            yield _join(cells, columns, layout)
+            yield from (_INDENT + each for each in below)
+        if layout.hidden or is_shortened:
+            hidden = f"Not shown: {', '.join(columns[each].title() for each in layout.hidden)}. " * bool(layout.hidden)
+            yield from _wrap(f"{hidden}To see everything, add --json or widen the terminal.", self._width)
 
-    def _lines(self, row: Sequence[str], shapes: Sequence[tuple[int, bool]]) -> Iterator[str]:
-        if all(_width(cell) <= width for cell, (width, _) in zip(row, shapes, strict=True)):
-            yield _line(row, shapes)
-            return
-        columns = [self._wrap(cell, width) for cell, (width, _) in zip(row, shapes, strict=True)]
-        for cells in zip_longest(*columns, fillvalue=""):
-            yield _line(cells, shapes)
+    def _format_head(self, columns: Sequence[Column], layout: Layout) -> Iterator[str]:
+        titles = [_wrap(columns[index].title(), width)[::-1] for index, width in layout.widths.items()]
+        for cells in reversed([*zip_longest(*titles, fillvalue="")]):
+            yield self._heading_style.render(_join(cells, columns, layout))
+        yield self._rule * min(self._width, sum(layout.widths.values()) + layout.gap * (len(layout.widths) - 1))
 
-    def _wrap(self, text: str, width: int) -> Iterable[str]:
-        if _width(text) <= width:
-            return [text]
-        if text.isascii() and " " not in text:  # as most long texts are
-            return [text[start : start + width] for start in range(0, len(text), width)]
-        return [line.plain for line in Text(text).wrap(self._console, width, overflow="fold")]
+    def _shorten(self, text: str, width: int) -> str:
+        """Leaves out the middle of a text, because ids and paths often differ only at their end."""
+        kept = width - len(self._ellipsis)
+        end = set_cell_size(text[::-1], kept // 2)[::-1]
+        return f"{set_cell_size(text, kept - kept // 2)}{self._ellipsis}{end}"
 
 
-def _line(cells: Sequence[str], shapes: Sequence[tuple[int, bool]]) -> str:
+def _wrap(text: str, width: int) -> list[str]:
+    if text_width(text) <= width:
+        return [text]
+    lines: list[str] = []
+    for word in _WORD.findall(text):
+        if lines and text_width(f"{lines[-1]} {word}") <= width:
+            lines[-1] += f" {word}"
+        else:
+            lines.append(word)
+    return lines
+
+
+def _join(cells: Iterable[str], columns: Sequence[Column], layout: Layout) -> str:
     padded = []
-    for cell, (width, is_number) in zip(cells, shapes, strict=True):
+    for cell, (index, width) in zip(cells, layout.widths.items(), strict=True):
+        is_number = columns[index].is_number
         text = cell.rstrip() if is_number else cell
-        padding = " " * (width - _width(text))
+        padding = " " * (width - text_width(text))
         padded.append(padding + text if is_number else text + padding)
-    return _GAP.join(padded) + "\n"
-
-
-def _width(text: str) -> int:
-    return len(text) if text.isascii() else cell_len(text)
+    return (" " * layout.gap).join(padded)

@@ -38,11 +38,15 @@ _COLUMNS: Final = (
     Column("partition", is_number=True),
     Column("offset", is_number=True),
     Column("brokers"),
-    Column("time"),
-    Column("key", text=_format_data),
-    Column("value", of_row=lambda row: f"({row['marker']} marker)" if row["marker"] else _format_data(row["value"])),
-    Column("headers", text=_format_data),
-    Column("producer_id", "producer", is_number=True),
+    Column("time", drop_order=3),
+    Column("key", text=_format_data, min_width=10, drop_order=4),
+    Column(
+        "value",
+        of_row=lambda row: f"({row['marker']} marker)" if row["marker"] else _format_data(row["value"]),
+        min_width=16,
+    ),
+    Column("headers", text=_format_data, min_width=10, drop_order=2),
+    Column("producer_id", "producer", is_number=True, drop_order=1),
 )
 
 

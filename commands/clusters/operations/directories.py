@@ -16,11 +16,11 @@ from common.quantities import size_text
 _COLUMNS = (
     Column("broker", is_number=True),
     Column("directory"),
-    Column("partitions", is_number=True),
+    Column("partitions", is_number=True, drop_order=1),
     Column("bytes", "size", is_number=True, text=size_text),
     Column("usable_bytes", "free", is_number=True, text=size_text),
-    Column("total_bytes", "disk", is_number=True, text=size_text),
-    Column("error"),
+    Column("total_bytes", "disk", is_number=True, text=size_text, drop_order=2),
+    Column("error", is_message=True),
 )
 
 

@@ -21,16 +21,16 @@ _FACTS = (Column("cluster"), Column("controller"), Column("version", "works as")
 _BROKERS = (
     Column("broker", is_number=True),
     Column("address"),
-    Column("rack"),
+    Column("rack", drop_order=2),
     Column("is_fenced", "fenced"),
-    Column("release", "up to"),
+    Column("release", "up to", drop_order=1),
 )
 _QUORUM = (
     Column("node", is_number=True),
     Column("role"),
     Column("lag", is_number=True),
     Column("behind_s", "behind", is_number=True, text=duration_text),
-    Column("endpoints"),
+    Column("endpoints", is_message=True),
 )
 _FEATURES = (
     Column("feature"),

@@ -60,11 +60,11 @@ _PLAN_COLUMNS: Final = (
     Column("partition", is_number=True),
     Column("broker", is_number=True),
     Column("source", "copies from", is_number=True),
-    Column("moves_leader", "moves leader"),
-    Column("size_bytes", "size", is_number=True, text=size_text),
+    Column("moves_leader", "moves leader", drop_order=2),
+    Column("size_bytes", "size", is_number=True, text=size_text, drop_order=1),
     Column("result"),
 )
-_COLUMNS: Final = (*_PLAN_COLUMNS, Column("stray_path", "old log"))
+_COLUMNS: Final = (*_PLAN_COLUMNS, Column("stray_path", "old log", is_message=True))
 
 
 def run(options: argparse.Namespace) -> int:

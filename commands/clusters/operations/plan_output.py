@@ -48,7 +48,7 @@ def show_plan(client: Client, layout: Layout, moves: Moves, options: argparse.Na
         show(rows, (), form)
     elif rows:
         largest = sorted(rows, key=lambda row: row["bytes"], reverse=True)  # type: ignore[arg-type,return-value]
-        columns = (*MOVE_COLUMNS, *([Column("directories", "into")] if has_directories else []))
+        columns = (*MOVE_COLUMNS, *([Column("directories", "into", is_message=True)] if has_directories else []))
         show(rows if len(rows) <= TABLE_MOVES_MAX else largest[:TABLE_MOVES_MAX], columns, form)
         hidden = len(rows) - TABLE_MOVES_MAX
         print(f"… and {pluralize(hidden, 'smaller move')}, which --json lists\n" if hidden > 0 else "")
@@ -60,7 +60,7 @@ def show_plan(client: Client, layout: Layout, moves: Moves, options: argparse.Na
         {"kind": "broker", "broker": broker, "rack": racks.get(broker), **_load_fields(old, new.get(broker, Load()))}
         for broker, old in sorted(broker_loads(layout).items())
     ]
-    show(brokers, (Column("broker", is_number=True), Column("rack"), *_LOAD_COLUMNS), form)
+    show(brokers, (Column("broker", is_number=True), Column("rack", drop_order=1), *_LOAD_COLUMNS), form)
     if has_directories:
         loads = directory_loads(after)
         directories = [
@@ -92,14 +92,18 @@ def _load_fields(old: Load, new: Load) -> Row:
     return {**vars(old), **{f"new_{key}": value for key, value in vars(new).items()}}
 
 
-def _change_column(key: str, heading: str = "") -> Column:
+def _change_column(key: str, heading: str = "", drop_order: int = 0) -> Column:
     text = size_text if key == "bytes" else count_text
 
     def cell(row: Row) -> str:
         old, new = row[key], row[f"new_{key}"]
         return text(old) if old == new else f"{text(old)} → {text(new)}"
 
-    return Column(key, heading, is_number=True, of_row=cell)
+    return Column(key, heading, is_number=True, of_row=cell, drop_order=drop_order)
 
 
-_LOAD_COLUMNS: Final = (_change_column("replicas"), _change_column("leaders"), _change_column("bytes", "size"))
+_LOAD_COLUMNS: Final = (
+    _change_column("replicas"),
+    _change_column("leaders", drop_order=2),
+    _change_column("bytes", "size"),
+)

@@ -24,14 +24,14 @@ LINE_INTERVAL_S: Final = 10.0
 RATE_MIN: Final = 1024
 _COLUMNS: Final = (
     Column("broker", is_number=True),
-    Column("read_bytes", "read", is_number=True, text=size_text),
+    Column("read_bytes", "read", is_number=True, text=size_text, drop_order=2),
     Column("repairs", is_number=True),
     Column("holes", is_number=True),
-    Column("compared_bytes", "compared", is_number=True, text=size_text),
+    Column("compared_bytes", "compared", is_number=True, text=size_text, drop_order=1),
     Column("not_compared_bytes", "not compared", is_number=True, text=size_text),
     Column("differences", is_number=True),
     Column("result"),
-    Column("problem"),
+    Column("problem", is_message=True),
 )
 
 

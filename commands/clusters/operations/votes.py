@@ -31,7 +31,7 @@ COLUMNS: Final = (
     Column("controller", is_number=True),
     Column("directory"),
     Column("vote"),
-    Column("endpoints"),
+    Column("endpoints", is_message=True),
 )
 
 

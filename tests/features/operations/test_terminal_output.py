@@ -1,4 +1,4 @@
-"""What `barnabas serve` prints on a terminal, and what a command says if no node runs."""
+"""What `barnabas serve` and the tables print on a terminal, and what a command says if no node runs."""
 
 from __future__ import annotations
 
@@ -15,7 +15,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.kafka_commands import Commands
 from tests.support.launcher import BARNABAS, ROOT
+from tests.support.librdkafka import produce
 from tests.support.needs import needs_linux, needs_tool
 from tests.support.waiting import DEADLINE_S
 
@@ -97,6 +99,26 @@ def test_a_plain_start_prints_addresses_suggestions_and_warnings(tmp_path: Path)
     assert re.search(r" WARNING .*no\.such\.key", text)
     assert " INFO " not in text
     assert text.endswith(f"exit without waiting.\nStopped. The data stays in {tmp_path}\n")
+
+
+@pytest.mark.extended
+def test_a_groups_tables_fit_a_terminal_and_the_list_has_the_lag(node):
+    group, topic, run = "terminal.billing-invoice-writer", "terminal.orders.payment-events", Commands(node.bootstrap)
+    run.text(f"topic create {topic} -p 1")
+    produce(node.bootstrap, topic, [b"x"] * 7)
+    run.text(f"group seek {group} -t {topic} --to start -y")
+
+    def show(line):
+        with on_terminal(["env", "COLUMNS=80", "TERM=xterm", *BARNABAS, *line.split(), "-b", node.bootstrap]) as shown:
+            text = re.sub(r"\x1b\[[?\d;]*[a-zA-Z]", "", shown.read_until(None).replace("\x1b[H", "\n"))
+        assert max(map(len, text.splitlines())) <= 80, text
+        return text
+
+    assert re.search(rf"^{group} +Empty .*\b7\b", show(f"group list {group}"), re.M)
+    assert re.search(rf"^{topic} +0 +0 .*\b7\b", show(f"group describe {group}"), re.M)
+    assert {group, topic} <= {*show(f"group seek {group} --to end --dry-run").split()}
+    assert {group, topic} <= {*show("top -n 1").split()}
+    assert "lag" not in run.rows(f"group list {group}")[0]
 
 
 @pytest.mark.extended

@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 import io
+import re
 import sys
 from collections.abc import Callable, Sequence
 from functools import partial
@@ -9,6 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from rich.box import SIMPLE_HEAD
+from rich.cells import cell_len
 from rich.console import Console
 from rich.table import Table
 from rich.text import Text
@@ -63,13 +65,61 @@ def print_with_rich(columns: Sequence[Column], rows: Sequence[Sequence[str]]) ->
 
 
 @pytest.mark.extended
-@given(st.data(), st.integers(1, 5), st.booleans(), st.integers(40, 200))
-def test_a_table_looks_as_rich_draws_it(data: st.DataObject, count: int, is_terminal: bool, width: int) -> None:
-    column = st.builds(Column, st.sampled_from(("topic", "how many", "x" * 25)), is_number=st.booleans())
+@given(st.data(), st.integers(1, 5), st.booleans())
+def test_a_table_with_enough_room_looks_as_rich_draws_it(data: st.DataObject, count: int, is_terminal: bool) -> None:
+    column = st.builds(
+        Column, st.sampled_from(("topic", "how many", "x" * 25)), heading=st.just(""), is_number=st.booleans()
+    )
     columns = data.draw(st.lists(column, min_size=count, max_size=count))
     rows = data.draw(st.lists(st.lists(TEXT, min_size=count, max_size=count), max_size=5))
+    width = 1000 if is_terminal else 40
     ours = printed(lambda: Printer().print(columns, rows), is_terminal, width)
-    assert ours == printed(lambda: print_with_rich(columns, rows), is_terminal, width)
+    theirs = printed(lambda: print_with_rich(columns, rows), is_terminal, width)
+    assert re.sub("\x1b.*?m", "", ours) == re.sub("\x1b.*?m", "", theirs)
+
+
+def lines_of(columns, rows, width):
+    return [each.rstrip() for each in Printer(width).format(columns, rows)]
+
+
+def test_a_narrow_table_shortens_and_drops_what_it_may_and_says_so():
+    columns = (
+        Column("topic"),
+        Column("end_offset", is_number=True),
+        Column("rack"),
+        Column("member", min_width=9),
+        Column("moved", drop_order=1),
+    )
+    rows = [("shop.orders", "7", "-", f"rdkafka-{'0' * 30}{each}", "at least 2m ago") for each in "ab"]
+    assert lines_of(columns, rows, 36) == [
+        "                end",
+        "topic        offset  member",
+        "─" * 36,
+        "shop.orders       7  rdkafka…000000a",
+        "shop.orders       7  rdkafka…000000b",
+        "Not shown: moved. To see everything,",
+        "add --json or widen the terminal.",
+    ]
+
+
+def test_a_long_message_goes_below_its_row_and_keeps_its_command_whole():
+    command = "`barnabas topic verify shop.orders --partition 1`"
+    rows = [("a", "ok"), ("b", f"a segment is damaged: run {command} again")]
+    lines = lines_of((Column("topic"), Column("problem", is_message=True)), rows, 40)
+    assert lines[2:] == ["a      ok", "b", "    problem: a segment is damaged: run", f"    {command}", "    again"]
+
+
+def test_a_name_is_never_shortened_and_goes_above_the_table_if_all_rows_share_it():
+    columns, name = (Column("group"), Column("topic")), "x" * 50
+    assert lines_of(columns, [(name, "a"), (name, "b")], 40) == [f"group: {name}", "topic", "─────", "a", "b"]
+    lines = lines_of(columns, [(name, "a"), ("y", "b")], 40)
+    assert [each.split() for each in lines[2:]] == [["a"], ["group:"], [name], ["y", "b"]]
+
+
+@given(st.lists(TEXT, min_size=2, max_size=2), st.integers(20, 60))
+def test_wide_characters_are_shortened_to_the_terminals_width(cells, width):
+    columns = (Column("key", min_width=8), Column("value", min_width=8))
+    assert max(map(cell_len, Printer(width).format(columns, [cells]))) <= width
 
 
 COLUMNS = (Column("topic"), Column("partitions", is_number=True))
