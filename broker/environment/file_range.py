@@ -12,7 +12,7 @@ from typing import Final, Protocol
 from protocol.native import native as _native
 from protocol.wire import Buffer
 
-SendCached = Callable[[int, Buffer, object, int, int, int, Buffer], int]
+SendCached = Callable[[int, Buffer, int, int, int, Buffer], int]
 send_cached: Final[SendCached | None] = getattr(_native, "send_cached", None)
 
 
@@ -22,8 +22,6 @@ class ReadableFile(Protocol):
     def pread_nowait(self, size: int, offset: int) -> Buffer | None: ...
 
     def fileno(self) -> int: ...
-
-    def cache_window(self) -> object: ...
 
 
 class FileRange:
@@ -56,7 +54,7 @@ class FileRange:
         file = self.file.fileno()
         if send_cached is None or file < 0:
             return 0
-        return send_cached(socket, head, self.file.cache_window(), file, self.position + offset, size, tail)
+        return send_cached(socket, head, file, self.position + offset, size, tail)
 
     def read_nowait(self, offset: int, size: int) -> Buffer | None:
         """Returns `size` bytes at `offset` of the range, or None if the read would block on the disk."""

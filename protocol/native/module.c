@@ -16,6 +16,7 @@
 #include <sys/uio.h>
 #ifdef __linux__
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <sys/sendfile.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -106,7 +107,7 @@ static PyMethodDef methods[] = {
 };
 
 /* __init__.py checks this number. Increase it when a function is changed or added. */
-enum { EDITION = 16 };
+enum { EDITION = 17 };
 
 static int initialize_module(PyObject *module)
 {

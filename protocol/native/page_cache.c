@@ -45,8 +45,8 @@ static PyObject *read_cached(PyObject *Py_UNUSED(module), PyObject *args)
 }
 #endif
 
-/* A mapping of part of a file, used only for mincore and never read. Remapping for each query would take ten times
- * as long as the query. It may extend past the end of a growing file. */
+/* A mapping of part of a file, used only for mincore and never read. It may extend past the end of a growing file.
+ * For a small read, mapping takes ten times as long as the query, so `read_resident` keeps a small window for each file. */
 typedef struct {
     uint8_t *map;
     off_t start;
@@ -54,9 +54,9 @@ typedef struct {
 } Window;
 
 #define WINDOW_NAME "protocol.native._native.window"
-#define WINDOW_BYTES ((size_t)64 * 1024 * 1024)
-/* A process has a limited number of mappings and addresses. Above this many windows, sending keeps no further ones. */
-#define KEPT_WINDOWS_MAX (sizeof(void *) > 4 ? 256 : 4)
+#define WINDOW_BYTES ((size_t)128 * 1024)
+/* Together they take 128 MiB of address space. */
+#define KEPT_WINDOWS_MAX 1024
 
 static size_t mapped_windows;
 
@@ -78,7 +78,7 @@ static void free_window(PyObject *capsule)
 
 static int move_window(Window *window, int fd, off_t offset, size_t size)
 {
-    off_t start = offset - offset % LOOK_BYTES;
+    off_t start = offset - offset % sysconf(_SC_PAGESIZE);
     size_t length = (size_t)(offset - start) + size;
     close_window(window);
     if (length < WINDOW_BYTES)
@@ -91,14 +91,25 @@ static int move_window(Window *window, int fd, off_t offset, size_t size)
     return 1;
 }
 
+/* Under a limit on the address space, every kept window could be the reason why a thread cannot start. */
+static int may_keep(const Window *window)
+{
+    struct rlimit limit;
+    return window->length <= WINDOW_BYTES && mapped_windows <= KEPT_WINDOWS_MAX && getrlimit(RLIMIT_AS, &limit) == 0 &&
+           limit.rlim_cur == RLIM_INFINITY;
+}
+
+static int covers(const Window *window, off_t offset, size_t size)
+{
+    return window->map != NULL && offset >= window->start && (size_t)(offset - window->start) + size <= window->length;
+}
+
 /* Returns the length of the cached prefix of the range, or 0 if that is unknown. The GIL protects the window. */
 static size_t cached_in_window(Window *window, int fd, off_t offset, size_t size)
 {
     unsigned char resident[LOOK_BYTES / 4096];
-    if (window->map == NULL || offset < window->start ||
-        (size_t)(offset - window->start) + size > window->length)
-        if (!move_window(window, fd, offset, size))
-            return 0;
+    if (!covers(window, offset, size) && !move_window(window, fd, offset, size))
+        return 0;
     size_t page_bytes = (size_t)sysconf(_SC_PAGESIZE);
     size_t at = (size_t)(offset - window->start), end = at + size, from = at - at % page_bytes;
     while (from < end) {
@@ -116,7 +127,7 @@ static size_t cached_in_window(Window *window, int fd, off_t offset, size_t size
     return from - at < size ? from - at : size;
 }
 
-PyDoc_STRVAR(new_window_doc, "new_window() -> what read_resident and send_cached want for each file; it is not to outlive the file");
+PyDoc_STRVAR(new_window_doc, "new_window() -> what read_resident wants for each file; it is not to outlive the file");
 
 static PyObject *new_window(PyObject *Py_UNUSED(module), PyObject *Py_UNUSED(none))
 {
@@ -145,7 +156,10 @@ static PyObject *read_resident(PyObject *Py_UNUSED(module), PyObject *args)
     Window *window = PyCapsule_GetPointer(capsule, WINDOW_NAME);
     if (window == NULL)
         return NULL;
+    int was_kept = covers(window, (off_t)offset, (size_t)size);
     Py_ssize_t cached = (Py_ssize_t)cached_in_window(window, fd, (off_t)offset, (size_t)size);
+    if (!was_kept && !may_keep(window))
+        close_window(window);
     if (cached == 0 && size > 0) {
         if (fstat(fd, &file) < 0)
             return PyErr_SetFromErrno(PyExc_OSError);
@@ -171,11 +185,13 @@ static int send_bytes(int socket, const Py_buffer *bytes, int flags, size_t *tak
 }
 
 /* Like send_bytes, for a range of a file. It stops at the first page that is not cached. */
-static int send_file(int socket, Window *window, int file, off_t offset, size_t size, size_t *taken)
+static int send_file(int socket, int file, off_t offset, size_t size, size_t *taken)
 {
     while (size > 0) {
         size_t piece = size < LOOK_BYTES ? size : LOOK_BYTES;
-        size_t cached = cached_in_window(window, file, offset, piece);
+        Window window = {0};
+        size_t cached = cached_in_window(&window, file, offset, piece);
+        close_window(&window);
         if (cached == 0)
             return 0;
         ssize_t count;
@@ -194,7 +210,7 @@ static int send_file(int socket, Window *window, int file, off_t offset, size_t 
 }
 
 PyDoc_STRVAR(send_cached_doc,
-             "send_cached(socket, head, window, file, offset, size, tail) -> int\n\n"
+             "send_cached(socket, head, file, offset, size, tail) -> int\n\n"
              "Sends `head`, a range of a file and `tail` on a socket that does not block. Returns how many bytes it took.\n"
              "Sending stops at a full socket, at a page that is not cached, or at an error, which the next write reports.");
 
@@ -202,22 +218,17 @@ static PyObject *send_cached(PyObject *Py_UNUSED(module), PyObject *args)
 {
     int socket, file;
     Py_buffer head, tail;
-    PyObject *capsule, *result = NULL;
+    PyObject *result = NULL;
     long long offset;
     Py_ssize_t size;
-    if (!PyArg_ParseTuple(args, "iy*OiLny*", &socket, &head, &capsule, &file, &offset, &size, &tail))
+    if (!PyArg_ParseTuple(args, "iy*iLny*", &socket, &head, &file, &offset, &size, &tail))
         return NULL;
-    Window *window = PyCapsule_GetPointer(capsule, WINDOW_NAME);
-    if (window != NULL && (offset < 0 || size < 0))
+    if (offset < 0 || size < 0)
         PyErr_SetString(PyExc_ValueError, "negative offset or size");
-    else if (window != NULL) {
+    else {
         size_t taken = 0;
-        int was_mapped = window->map != NULL;
-        if (send_bytes(socket, &head, size ? MSG_MORE : 0, &taken) &&
-            send_file(socket, window, file, (off_t)offset, (size_t)size, &taken))
+        if (send_bytes(socket, &head, size ? MSG_MORE : 0, &taken) && send_file(socket, file, (off_t)offset, (size_t)size, &taken))
             send_bytes(socket, &tail, 0, &taken);
-        if (!was_mapped && mapped_windows > KEPT_WINDOWS_MAX)
-            close_window(window);
         result = PyLong_FromSize_t(taken);
     }
     PyBuffer_Release(&head);

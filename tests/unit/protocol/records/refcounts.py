@@ -66,7 +66,7 @@ def collect_calls(native, file, sender):
         calls += [("take_syncs", (pool,)), ("oldest_sync_s", (pool,))]
         for fd, size in (file, 10), (file, 100_000), (-1, 10):
             calls += [("read_cached", (fd, size, 0)), ("read_resident", (native.new_window(), fd, size, 0))]
-            calls.append(("send_cached", (sender, b"head", native.new_window(), fd, 0, size, b"tail")))
+            calls.append(("send_cached", (sender, b"head", fd, 0, size, b"tail")))
     return calls + [(name, (None, *arguments[1:])) for name, arguments in dict(calls).items()]
 
 

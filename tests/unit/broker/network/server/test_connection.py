@@ -174,7 +174,7 @@ def reluctant(send_cached):
     """Sends nothing, or part of the header, file or tail, like a full socket or a cold page. The seed is fixed."""
     random = Random(7)
 
-    def send(socket, head, window, file, offset, size, tail):
+    def send(socket, head, file, offset, size, tail):
         match random.randrange(4):
             case 0:
                 return 0
@@ -184,7 +184,7 @@ def reluctant(send_cached):
                 tail = tail[: random.randrange(len(tail) + 1)]
             case _:
                 size, tail = random.randrange(size + 1), b""
-        return send_cached(socket, head, window, file, offset, size, tail)
+        return send_cached(socket, head, file, offset, size, tail)
 
     return send
 
