@@ -51,6 +51,9 @@ class CompactionJob(msgspec.Struct, frozen=True, kw_only=True):
     The offset is -1 if the producer has no data batch.
     """
     now_ms: int
+    """The time that decides which tombstones have expired. It ignores a recent forward jump of the wall clock."""
+    clock_ahead_ms: int = 0
+    """The size of that jump. New delete horizons include it, or they would pass as soon as the jump is accepted."""
     delete_retention_ms: int
     segment_bytes: int
     offset_index_entries_max: int
@@ -71,11 +74,13 @@ class CompactionJob(msgspec.Struct, frozen=True, kw_only=True):
     received them yet.
     """
     keeps_last_record: bool = False
-    """Whether to keep the record just before `end_offset`, even if it is an expired tombstone.
+    """Whether to keep the last record before `end_offset`, even if it is an expired tombstone or transaction marker.
 
     This is set if that record is the last one in the log. Many applications read until their position reaches the end
-    of the log. But some clients advance their position only when they receive a record. Without the last record, such
-    an application would never finish.
+    of the log, and some clients advance their position only when they receive a record.
+
+    It is also set for a pass that only removes expired tombstones. Kafka's passes end with new records, which have not
+    expired, and so they rarely leave an empty batch at a segment's end.
     """
 
 

@@ -41,6 +41,7 @@ from storage.compaction.job import CompactionJob, CompactionStats
 from storage.compaction.key_map import FilterRules, KeyMap, with_horizon
 from storage.compaction.output import CleanedSegment
 from storage.compaction.transactions import TransactionTracker
+from storage.log_config import UNLIMITED
 
 
 class RecordFilter:
@@ -65,7 +66,8 @@ class RecordFilter:
         expired_ms = NO_TIMESTAMP if job.keeps_tombstones else job.now_ms
         if job.keeps_last_record:
             mapped_end_offset = min(mapped_end_offset, job.end_offset - 1)
-        self._rules = FilterRules(mapped_end_offset, expired_ms, job.now_ms + job.delete_retention_ms)
+        new_horizon_ms = min(job.now_ms + job.clock_ahead_ms + job.delete_retention_ms, UNLIMITED)
+        self._rules = FilterRules(mapped_end_offset, expired_ms, new_horizon_ms)
         self._transactions = transactions
         self._stats = stats
         self._kept_ends = {job.end_offset, *lost_ends}
@@ -123,12 +125,12 @@ class RecordFilter:
         if batch.magic < CURRENT_MAGIC:
             stays = self._filter_batch(self._in_current_format(batch))
             return None if stays is None else self._shrink_offset_range(RecordBatch(memoryview(stays)))
+        must_keep_record = self._job.keeps_last_record and batch.next_offset == self._job.end_offset
         if batch.is_control:
             is_needless = self._transactions.on_control_batch(batch)
             horizon_ms = batch.delete_horizon_ms
-            loses_all = not batch.records_count or (
-                is_needless and horizon_ms is not None and horizon_ms <= self._rules.now_ms
-            )
+            has_expired = is_needless and horizon_ms is not None and horizon_ms <= self._rules.now_ms
+            loses_all = not batch.records_count or (has_expired and not must_keep_record)
         else:
             is_needless = False
             loses_all = self._transactions.is_aborted(batch)
@@ -146,6 +148,8 @@ class RecordFilter:
         kept, without_key, new_batch = self._keys.filter_records(
             batch, batch.payload(self._job.max_decompressed_bytes), self._rules
         )
+        if not kept and must_keep_record and batch.has_delete_horizon:
+            kept, without_key = batch.records_count, 0  # An earlier pass has removed the record at its last offset.
         self._stats.records_written += kept
         self._stats.invalid_records += without_key
         if not kept:

@@ -9,8 +9,8 @@ A compaction pass rewrites segments from the start of the log. It stops before t
 
 The first dirty offset is where the uncompacted records begin. A pass is due if the uncompacted records make up a large
 enough fraction of the log (min.cleanable.dirty.ratio). It is also due if some of them have waited for longer than
-max.compaction.lag.ms. The log cleaner also starts a pass when the tombstones of the compacted part have expired.
-Kafka's counterpart: LogCleanerManager.cleanableOffsets, LogToClean.
+max.compaction.lag.ms. With that setting, the log cleaner also starts a pass over the compacted part alone when its
+tombstones have expired. Kafka's counterpart: LogCleanerManager.cleanableOffsets, LogToClean.
 """
 
 from __future__ import annotations
@@ -61,6 +61,15 @@ class CleanableRange(NamedTuple):
     delay_ms: int
     """How many milliseconds compaction is overdue, according to max.compaction.lag.ms."""
     is_worthwhile: bool
+    is_clean_part_whole: bool
+    """Whether the log has a compacted part that ends with a segment, so that a pass can rewrite that part alone."""
+
+    def without_dirty_part(self) -> CleanableRange:
+        """Returns the range of a pass that only removes expired tombstones.
+
+        New records would bring new tombstones, whose expiry would start the next such pass, and so on forever.
+        """
+        return self._replace(end_offset=self.first_dirty_offset, dirty_bytes=0)
 
     @property
     def dirty_ratio(self) -> float:
@@ -88,7 +97,10 @@ def cleanable(log: LogSummary, now_ms: int) -> CleanableRange:
     dirty_bytes = sum(each.size for each in dirty if each.base_offset < end_offset)
     first_ms = min((each.first_timestamp for each in dirty if each.first_timestamp > 0), default=now_ms)
     delay_ms = max(now_ms - log.max_compaction_lag_ms - first_ms, 0)
-    found = CleanableRange(first_dirty_offset, is_reset, end_offset, clean_bytes, dirty_bytes, delay_ms, False)
+    is_whole = clean_bytes > 0 and any(each.base_offset == first_dirty_offset for each in log.segments)
+    found = CleanableRange(
+        first_dirty_offset, is_reset, end_offset, clean_bytes, dirty_bytes, delay_ms, False, is_whole
+    )
     is_due = delay_ms > 0 or found.dirty_ratio > log.min_cleanable_dirty_ratio
     return found._replace(is_worthwhile=is_due and dirty_bytes > 0)
 

@@ -133,6 +133,7 @@ class CleanerPass:
         self, segments: Sequence[Segment], cleaner_config: CleanerConfig, rate: Callable[[], float]
     ) -> CompactionResult | None:
         log, now_ms = self._log, self._manager.retention_clock.wall_ms()
+        ahead_ms = max(self._manager.retention_clock.ignored_ms, 0)
         try:
             job = await self._lane.run(_job, log, segments, self.cleanable, cleaner_config, rate(), now_ms)
         except (OSError, ApiError) as error:
@@ -141,7 +142,8 @@ class CleanerPass:
             return None
         # Each replica in the ISR has all that a pass reads, since that is below the high watermark.
         is_replicated = not self._manager.absent_replicas(self.replica)
-        await self.compactor.begin(msgspec.structs.replace(job, keeps_tombstones=not is_replicated))
+        job = msgspec.structs.replace(job, keeps_tombstones=not is_replicated, clock_ahead_ms=ahead_ms)
+        await self.compactor.begin(job)
         self.compactor.limit(rate())  # It may have changed meanwhile.
         sources = {segment.base_offset: segment for segment in segments}
         while (report := await self._next_report()) is not None:
@@ -256,5 +258,5 @@ def _job(
         map_load_factor=cleaner_config.map_load_factor,
         io_buffer_bytes=cleaner_config.io_buffer_bytes,
         max_bytes_per_second=bytes_per_second,
-        keeps_last_record=end_offset == log.log_end_offset,
+        keeps_last_record=end_offset in (log.log_end_offset, cleanable.first_dirty_offset),
     )

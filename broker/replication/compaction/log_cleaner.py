@@ -9,8 +9,8 @@ settings change. Disk access runs on executors. Compactors start on demand and e
 
 Differences from Kafka:
 
-- Expired tombstones are removed even from a log that gets no new records. The cleaner runs an extra pass for this, but
-  only after all of the log's tombstones have expired. That way, a regularly compacted log needs no extra passes.
+- With max.compaction.lag.ms, a log loses its expired tombstones even if it gets no new records. The cleaner runs an
+  extra pass over the compacted part once all of them have expired, so a regularly compacted log needs none.
 - A log whose pass fails is skipped for a while as uncleanable, and the cause is logged once. Kafka skips such a log
   until the broker restarts.
 
@@ -356,11 +356,12 @@ class LogCleaner:
         return self._begin(dirtiest[1], dirtiest[2])
 
     def _can_remove_tombstones(self, replica: Replica, candidate: CleanableRange, now_ms: int) -> bool:
-        """Whether a compaction pass could now remove all the tombstones that earlier passes have left in the log. The
-        tombstones must have expired, and all replicas must be in sync.
+        """Whether an extra pass should now remove all the tombstones that earlier passes have left in the log.
+
+        It rewrites the whole compacted part, so only a topic that has asked for a deadline gets one.
         """
         log = replica.log
-        if not candidate.clean_bytes or candidate.end_offset < candidate.first_dirty_offset:
+        if log.config.max_compaction_lag_ms >= UNLIMITED or not candidate.is_clean_part_whole:
             return False
         if log.tombstones_due_ms is None:
             # Apache Kafka or an older release has compacted it. Their delete horizons are no later than this.
@@ -447,7 +448,8 @@ class LogCleaner:
         Returns False instead if the inspection `looked` is outdated, for example after another pass or a truncation.
         Also returns False if the log needs repair, or if another operation is working on its segments.
         """
-        log, found = replica.log, looked.cleanable
+        log = replica.log
+        found = looked.cleanable if looked.cleanable.is_worthwhile else looked.cleanable.without_dirty_part()
         if not looked.is_still_there(log) or log.replacement is not None or log.segments_owner or log.needs_repair:
             return False
         if found.is_reset:

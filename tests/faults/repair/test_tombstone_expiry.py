@@ -1,10 +1,12 @@
-"""A topic without new records loses its tombstones after delete.retention.ms, in one pass."""
+"""With max.compaction.lag.ms, a topic without new records loses its expired tombstones in one pass."""
 
 import asyncio
 import logging
 
 import pytest
 
+from protocol.records.batch import iter_batches
+from storage.log_config import UNLIMITED
 from tests.faults.repair.cluster import on_cluster
 
 RETENTION_S = 30
@@ -23,6 +25,10 @@ def list_holders(cluster):
     return [each for each in cluster.nodes if b"customer" in cluster.folder(each).content()]
 
 
+def list_passes(caplog):
+    return [each for each in caplog.messages if each.startswith("events-0: compacted up to")]
+
+
 @pytest.mark.parametrize("event", [None, "restart", "older release"])
 @on_cluster(1)
 async def test_one_pass_removes_it_at_its_horizon(cluster, caplog, event):
@@ -39,7 +45,7 @@ async def test_one_pass_removes_it_at_its_horizon(cluster, caplog, event):
     assert list_holders(cluster) == [1]
     await asyncio.sleep(3 * RETENTION_S)
     assert not list_holders(cluster)
-    assert sum(each.startswith("events-0: compacted up to") for each in caplog.messages) == 1
+    assert len(list_passes(caplog)) == 1
     assert await cluster.fetch(0) == (0, [2])
 
 
@@ -66,3 +72,49 @@ async def test_the_last_record_stays_until_another_follows(cluster):
     assert list_holders(cluster) == [1]
     assert not await cluster.put(b"other", b"1")
     await cluster.until(lambda: not list_holders(cluster), 20)
+
+
+@on_cluster(1)
+async def test_without_a_deadline_it_waits_for_new_records(cluster, caplog):
+    await delete_customer(cluster, b"other")
+    await cluster.set({"max.compaction.lag.ms": UNLIMITED})
+    caplog.clear()
+    caplog.set_level(logging.INFO, "broker.replication.compaction")
+    await asyncio.sleep(3 * RETENTION_S)
+    assert list_holders(cluster) == [1] and not list_passes(caplog)
+    for _ in range(3):
+        assert not await cluster.put(b"other", b"1" * 1500)
+    await cluster.until(lambda: not list_holders(cluster), 20)
+
+
+@on_cluster(1)
+async def test_the_extra_pass_cleans_no_new_records_and_leaves_no_empty_batch(cluster, caplog):
+    await cluster.set({"cleanup.policy": "compact", "delete.retention.ms": RETENTION_S * 1000})
+    for key, value in [(b"customer", None), (b"kept", b"1" * 1500), (b"last", None), (b"new", b"1" * 1500)]:
+        assert not await cluster.put(key, value)
+    await cluster.until(lambda: cluster.log(1).first_dirty_offset == 3)
+    await cluster.set({"max.compaction.lag.ms": 20 * RETENTION_S * 1000, "min.cleanable.dirty.ratio": 0.9})
+    for key, value in [(b"new", None), (b"newest", b"1" * 1500)]:
+        assert not await cluster.put(key, value)
+    caplog.clear()
+    caplog.set_level(logging.INFO, "broker.replication.compaction")
+    await asyncio.sleep(10 * RETENTION_S)
+    assert len(list_passes(caplog)) == 1 and cluster.log(1).first_dirty_offset == 3
+    batches = [[each.key for each in batch.records()] for batch in iter_batches(cluster.folder(1).content())]
+    assert batches == [[b"kept"], [b"last"], [b"new"], [b"new"], [b"newest"]]
+    await cluster.until(lambda: b"last" not in cluster.folder(1).content(), 20 * RETENTION_S)
+
+
+@on_cluster(1)
+async def test_it_stays_for_its_whole_retention_after_the_machine_has_slept(cluster, monkeypatch):
+    await asyncio.sleep(5)
+    monkeypatch.setattr(cluster.nodes[1].node.broker.replicas.retention_clock, "_wait_s", lambda _: RETENTION_S)
+    cluster.nodes[1].life.skew_ms += 3 * 86_400_000
+    await cluster.set({"cleanup.policy": "compact", "delete.retention.ms": 4 * RETENTION_S * 1000})
+    for key, value in [(b"customer", None), (b"other", b"1" * 1500), (b"other", b"1" * 1500)]:
+        assert not await cluster.put(key, value)
+    await cluster.until(lambda: cluster.log(1).first_dirty_offset, 10)
+    await cluster.set({"max.compaction.lag.ms": 2000})
+    await asyncio.sleep(3 * RETENTION_S)
+    assert list_holders(cluster) == [1]
+    await cluster.until(lambda: not list_holders(cluster), 2 * RETENTION_S)

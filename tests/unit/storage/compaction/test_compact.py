@@ -149,3 +149,25 @@ def test_a_segment_with_a_lost_end_is_compacted_but_never_merged(surviving):
         log = compacted(log)
         assert [each.base_offset for each in log.segments] == [0, 1, 10, 11 + number]
         assert contents(log) == [(0, "a", "1"), (10 + number, "b", str(number))]
+
+
+@pytest.mark.parametrize("last", ["tombstone", "marker", "tombstone before a record without a key"])
+def test_a_pass_that_keeps_the_last_record_leaves_no_empty_batch_at_its_end(last):
+    log = new_log(CONFIG)
+    write(log, ("gone", None))
+    if last == "marker":
+        append_marker(log, 7, commit=True)
+    else:
+        write(log, ("last", None), *([] if last == "tombstone" else [(None, "value")]))
+    log = compacted(log)
+    again = {"first_dirty_offset": log.log_end_offset, "now_ms": NOW + 2 * DAY, "keeps_last_record": True}
+    log = compacted(log, **again)
+    assert [(each.next_offset, each.records_count) for each in stored(log)] == [(log.log_end_offset, 1)]
+
+
+@pytest.mark.parametrize(("retention_ms", "horizon_ms"), [(DAY, NOW + 4 * DAY), (2**63 - 1, 2**63 - 1)])
+def test_a_horizon_counts_from_the_later_clock(retention_ms, horizon_ms):
+    log = new_log(CONFIG)
+    write(log, ("key", None))
+    [batch] = stored(compacted(log, clock_ahead_ms=3 * DAY, delete_retention_ms=retention_ms))
+    assert (batch.delete_horizon_ms, [each.timestamp for each in batch.records()]) == (horizon_ms, [NOW])

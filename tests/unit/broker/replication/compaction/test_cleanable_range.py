@@ -105,3 +105,11 @@ def test_timestamps_from_the_future_or_missing_ones_do_not_decide_without_a_lag(
     assert cleanable(log(segments=future), NOW).end_offset == 30
     missing = [SegmentSummary(base, 100, -1, -1) for base in (0, 10, 20, 30)]
     assert not cleanable(log(segments=missing, first_dirty_offset=20, max_compaction_lag_ms=10), NOW).is_worthwhile
+
+
+@pytest.mark.parametrize(("first_dirty_offset", "is_whole"), [(None, False), (10, True), (15, False), (30, True)])
+def test_the_compacted_part_can_be_rewritten_alone_if_it_ends_with_a_segment(first_dirty_offset, is_whole):
+    what = cleanable(log(first_dirty_offset=first_dirty_offset), NOW)
+    assert what.is_clean_part_whole == is_whole
+    alone = what.without_dirty_part()
+    assert (alone.end_offset, alone.dirty_bytes) == (first_dirty_offset or 0, 0)
