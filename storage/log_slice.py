@@ -21,7 +21,17 @@ if TYPE_CHECKING:
 
 
 class LogSlice:
-    __slots__ = ("directory", "file", "first_offset", "number", "position", "segments", "size", "suspect")
+    __slots__ = (
+        "directory",
+        "file",
+        "first_batch_size",
+        "first_offset",
+        "number",
+        "position",
+        "segments",
+        "size",
+        "suspect",
+    )
 
     def __init__(
         self,
@@ -33,6 +43,7 @@ class LogSlice:
         segments: Sequence[Segment],
         number: int,
         directory: str,
+        first_batch_size: int = 0,
         suspect: Callable[[int], None] | None = None,
     ) -> None:
         """Creates a slice of the segment `segments[number]`. `segments` are the log's segments at the time of the read.
@@ -47,6 +58,7 @@ class LogSlice:
         self.position = position
         self.size = size
         self.first_offset = first_offset
+        self.first_batch_size = first_batch_size
         self.segments = segments
         self.number = number
         self.directory = directory

@@ -205,7 +205,7 @@ class ReadableLog:
         """A fast path of `read` for readers of the latest appends. Returns the file, position and size of the records.
 
         Returns None unless the file positions at which the records begin and end are already known without reading the
-        file.
+        file. The first batch is never empty (`Segment.positions`).
         """
         segment = self.segments[-1]
         # The dictionary is taken once, because a truncation begins a new one.
@@ -223,7 +223,7 @@ class ReadableLog:
         """A fast path of `read` for the active segment. It needs the C extension.
 
         Returns the file, position and size of the records, and their bytes if the size is at most `copied_max`. Returns
-        None if `start_offset` is in another segment, or if the read would block.
+        None if `start_offset` is in another segment or in an empty batch, or if the read would block.
         """
         segment = self.segments[-1]
         file, positions = segment.warm_file(), segment.positions
@@ -294,6 +294,7 @@ class ReadableLog:
             place.position,
             size,
             first_offset=place.base_offset,
+            first_batch_size=place.size,
             segments=segments,
             number=number,
             directory=self.log_dir,

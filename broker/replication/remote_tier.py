@@ -23,6 +23,8 @@ class RemoteRecords(NamedTuple):
     size: int = 0
     first_batch_size: int = 0
     aborted: Sequence[AbortedTransaction] = ()
+    empty_end_offset: int = 0
+    """The offset at which the read had to end, if the log has no record from the requested offset up to it."""
 
     def part(self, position: int, size: int) -> list[FileRange]:
         ranges, end = [], position + size
@@ -55,8 +57,8 @@ class RemoteReader(Protocol):
     """
 
     async def read(self, replica: Replica, offset: int, max_bytes: int, *, is_read_committed: bool) -> RemoteRecords:
-        """Reads batches, starting with the one that contains `offset`. The read goes no further than the high watermark
-        or, with `is_read_committed`, the last stable offset.
+        """Reads batches from `offset` on, skipping leading ones without records. The read goes no further than the high
+        watermark or, with `is_read_committed`, the last stable offset.
         """
         ...
 

@@ -32,6 +32,7 @@ from common.log_throttle import LogThrottle
 from protocol.errors import ApiError, ErrorCode, StorageError
 from protocol.ids import TopicPartition, Uuid
 from storage import transaction_index
+from storage.empty_batches import read_records
 from storage.log import Log, TimestampAndOffset
 from storage.remote.errors import DamagedCopyError, StoreError
 from storage.remote.partition_state import Lineage
@@ -148,7 +149,7 @@ class RemoteLogReader:
     async def _read(self, replica: Replica, offset: int, max_bytes: int, is_read_committed: bool) -> RemoteRecords:
         log = replica.log
         end_offset = log.last_stable_offset if is_read_committed else log.high_watermark
-        # Several segments are needed only if the topic was once compacted, and has no batch at the offset.
+        # Several segments are needed only if compaction or a repair has left no record at the offset.
         while offset < end_offset:
             if not log.is_remote(offset):
                 return await self._context.read_lane(log).run(_read_local, log, offset, max_bytes, end_offset)
@@ -156,11 +157,13 @@ class RemoteLogReader:
             segment, found = await self._read_any_copy(replica, lineage, offset, max_bytes, end_offset)
             if found is not None and found.size:
                 self._prefetch_next(replica, segment, offset, found.upper_bound_offset, lineage)
+                offset = max(offset, found.first_offset)
                 aborted = await self._aborted(replica, offset, found.upper_bound_offset) if is_read_committed else ()
                 return RemoteRecords(found.ranges, found.size, found.first_batch_size, aborted)
             # At least one further, so that the loop ends.
             offset = max(lineage.common_end(segment), offset + 1)
-        return RemoteRecords()
+        # A segment that extends beyond the end may have a batch that begins before it.
+        return RemoteRecords(empty_end_offset=end_offset if offset == end_offset else 0)
 
     async def _read_any_copy(
         self, replica: Replica, lineage: Lineage, offset: int, max_bytes: int, end_offset: int
@@ -339,9 +342,9 @@ def _latest_first(segments: list[RemoteSegment], start_offset: int) -> list[Remo
 
 
 def _read_local(log: Log, offset: int, max_bytes: int, end_offset: int) -> RemoteRecords:
-    found = log.read(offset, max_bytes, max_offset=end_offset)
+    found = read_records(log, offset, max_bytes, max_offset=end_offset)
     if found.file is None:
-        return RemoteRecords()
-    first_batch_size = log.read(offset, 1, max_offset=end_offset).size
+        return RemoteRecords(empty_end_offset=end_offset if found.first_offset >= end_offset else 0)
     ranges = [FileRange(found.file, found.position, found.size, log.log_dir)]
-    return RemoteRecords(ranges, found.size, first_batch_size, log.aborted_in(found, offset))
+    aborted = log.aborted_in(found, max(offset, found.first_offset))
+    return RemoteRecords(ranges, found.size, found.first_batch_size, aborted)

@@ -24,6 +24,7 @@ from protocol.records.batch import (
 )
 from protocol.records.record import NO_TIMESTAMP
 from protocol.wire import Buffer
+from storage.empty_batches import has_no_records
 from storage.offset_index import OffsetIndex
 from storage.remote.errors import CorruptObjectError, LocalFileError
 from storage.remote.segment_metadata import RemoteSegment
@@ -43,6 +44,7 @@ class RemoteSlice(NamedTuple):
     ranges: list[FileRange]
     size: int
     first_batch_size: int
+    first_offset: int
     upper_bound_offset: int
     """An offset that is higher than every offset in these batches."""
 
@@ -74,23 +76,19 @@ class SegmentReader:
         return SegmentReader(self._segment, self._blocks, OffsetIndex(self._segment.start_offset), self._executor)
 
     async def read(self, offset: int, max_bytes: int, end_offset: int) -> RemoteSlice | None:
-        """Reads whole batches, starting with the batch that contains `offset`. If no batch contains it, the read starts
-        with the next batch. Returns None if the segment ends before `offset`.
+        """Reads whole batches, starting with the first one that has records and ends at or after `offset`. Returns None
+        if the segment has no such batch. `storage/empty_batches.py` says why the others are skipped.
 
         The read waits only for the first batch to be downloaded. Further batches are included if they are cached and
         fit into `max_bytes`. Only batches that end below `end_offset` are returned, so the slice may be empty.
-
-        Leading batches without records are skipped, because clients such as KafkaJS do not advance if a response has
-        only empty batches.
         """
         # A read that finds nothing cached may be a single lookup, so only the next one downloads ahead.
         is_sequential = self._blocks.cached(self._index.lookup(offset) // self._blocks.block_bytes) is not None
-        first = await self._find(offset)
+        first = await self._skip_empty_batches(await self._find(offset))
         if first is None:
             return None
         if first.last_offset >= end_offset:
-            return RemoteSlice([], 0, 0, offset)
-        first = await self._skip_empty_batches(first, end_offset)
+            return RemoteSlice([], 0, 0, offset, offset)
         await self._ranges(first.position, first.end)
         limit = self._cached_end(first.end, min(first.position + max_bytes, self._blocks.size))
         end, upper_bound_offset = await self._end_of_batches(first, limit, end_offset)
@@ -99,7 +97,8 @@ class SegmentReader:
         self._blocks.mark_passed(end if end == self._blocks.size else self._index.lookup(first.base_offset))
         if is_sequential:
             self._blocks.read_ahead((end - 1) // self._blocks.block_bytes + 1)
-        return RemoteSlice(ranges, end - first.position, first.end - first.position, upper_bound_offset)
+        first_size = first.end - first.position
+        return RemoteSlice(ranges, end - first.position, first_size, first.base_offset, upper_bound_offset)
 
     async def first_at_or_after(
         self, timestamp: int, from_offset: int, start_offset: int, max_decompressed_bytes: int
@@ -144,16 +143,13 @@ class SegmentReader:
             position = batch.end
         return largest
 
-    async def _skip_empty_batches(self, batch: _Batch, end_offset: int) -> _Batch:
-        """Returns the first batch that has records, starting with `batch`. If all batches below `end_offset` are empty,
-        returns the last of them.
-        """
-        size = self._blocks.size
-        while batch.max_timestamp is not None and batch.end == batch.position + HEADER_BYTES < size:
-            following = await self._batch_at(batch.end)
-            if following.last_offset >= end_offset:
+    async def _skip_empty_batches(self, batch: _Batch | None) -> _Batch | None:
+        """Returns the first batch from `batch` on that has records or is damaged, or None if there is none."""
+        while batch is not None and batch.end - batch.position == HEADER_BYTES:
+            self._release_before(batch.position)
+            if not has_no_records(await self._read(batch.position, batch.end)):
                 break
-            batch = following
+            batch = await self._batch_at(batch.end) if batch.end < self._blocks.size else None
         return batch
 
     async def _find(self, offset: int) -> _Batch | None:

@@ -13,6 +13,7 @@ from broker.replication.replica import Replica
 from protocol.constants import NO_EPOCH
 from protocol.errors import ApiError, StorageError
 from protocol.native import native as _native
+from protocol.records.batch import HEADER_BYTES
 from protocol.wire import Buffer
 from storage.files import File
 from storage.log import Log
@@ -98,7 +99,9 @@ def _read_older(
     """
     try:
         found = log.read(offset, max_bytes, max_offset=end_offset, min_one_batch=False, wait=False)
-        if found.file is None or (is_committed and log.aborted_in(found, offset, wait=False)):
+        if found.file is None or found.first_batch_size == HEADER_BYTES:
+            return None  # The general path skips empty batches.
+        if is_committed and log.aborted_in(found, offset, wait=False):
             return None
         return found.file, found.position, found.size, found.read_nowait() if found.size <= COPIED_BYTES_MAX else None
     except (ApiError, StorageError, BlockingIOError):

@@ -185,7 +185,7 @@ def _available_bytes(params: FetchParams, replica: Replica, requested: Asked) ->
     if params.min_bytes <= 1:
         return params.min_bytes  # Any new record is enough, so the size is not needed.
     try:
-        return readable_bytes(log, offset, partition_max, end_offset, params.min_bytes)
+        return readable_bytes(log, offset, partition_max, end_offset, params)
     except (ApiError, StorageError, BlockingIOError):
         return params.min_bytes
 

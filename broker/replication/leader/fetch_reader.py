@@ -7,6 +7,8 @@ of the limits (KIP-74), so a client always makes progress. How far a partition i
 - A read_committed consumer reads up to the last stable offset, and also gets the aborted transactions.
 - A follower reads up to the log end offset. Its fetch offset acknowledges all earlier records.
 
+A consumer's response never begins with a batch without records (`storage/empty_batches.py`).
+
 A follower can be in sync for some partitions and far behind in others. The backlog must not displace the in-sync
 partitions' records, because producers are waiting for those to be replicated. So the follower's out-of-sync partitions
 together get at most half of a response.
@@ -23,7 +25,7 @@ This module reads only indexes: responses refer to the records as file ranges. I
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 import msgspec
@@ -39,8 +41,10 @@ from protocol.errors import ApiError, ErrorCode, StorageError
 from protocol.extensions.tags import Tag, encode_tag
 from protocol.ids import ZERO_UUID, Uuid
 from protocol.messages.fetch import FetchResponse
-from protocol.records.builder import build_batch
+from protocol.records.batch import HEADER_BYTES
+from protocol.records.builder import build_batch, build_marker_without_producer
 from protocol.records.record import NO_TIMESTAMP
+from storage.empty_batches import read_records
 from storage.failures import storage_error
 from storage.files import File
 from storage.log import Log
@@ -97,6 +101,11 @@ class FetchParams(msgspec.Struct, frozen=True, gc=False):
         return self.replica_id >= 0
 
     @property
+    def read_log(self) -> Callable[..., LogSlice]:
+        """The function that reads a log for this client. Followers and repairs get the log unchanged."""
+        return read_records if self.replica_id == CONSUMER_ID else Log.read
+
+    @property
     def leader_only(self) -> bool:
         return self.replica_id >= 0 or (self.replica_id == CONSUMER_ID and not self.has_client_metadata)
 
@@ -124,6 +133,7 @@ class FetchHost(Protocol):
 class DiskLookup(NamedTuple):
     """The arguments of a log read whose index lookup would block. An executor must run the lookup first."""
 
+    read: Callable[..., LogSlice]
     log: Log
     offset: int
     max_offset: int
@@ -235,9 +245,8 @@ def read_all(
             result.is_urgent = True
         except BlockingIOError:
             budget = min(requested.max_bytes, remaining_bytes)
-            result.cold.append(
-                DiskLookup(replica.log, requested.fetch_offset, _end_offset(replica.log, params), budget)
-            )
+            end_offset = _end_offset(replica.log, params)
+            result.cold.append(DiskLookup(params.read_log, replica.log, requested.fetch_offset, end_offset, budget))
             min_one_batch = False
             if len(result.cold) >= LOOKUPS_MAX:
                 remaining_bytes = 0
@@ -290,7 +299,7 @@ def available_bytes(manager: FetchHost, params: FetchParams, replica: Replica, r
         if params.is_from_follower and manager.is_held_back(replica, params.replica_id, requested.fetch_offset):
             return 0
         end_offset = _end_offset(partition_log, params)
-        return readable_bytes(partition_log, requested.fetch_offset, requested.max_bytes, end_offset, params.min_bytes)
+        return readable_bytes(partition_log, requested.fetch_offset, requested.max_bytes, end_offset, params)
     except RemoteOffsetError:
         tier = manager.remote_tier
         if tier is None or params.is_from_follower:
@@ -300,10 +309,10 @@ def available_bytes(manager: FetchHost, params: FetchParams, replica: Replica, r
         return params.min_bytes
 
 
-def readable_bytes(log: Log, offset: int, max_bytes: int, end_offset: int, min_bytes: int) -> int:
-    """Returns how many bytes can be read between `offset` and `end_offset`, up to about `max_bytes`.
+def readable_bytes(log: Log, offset: int, max_bytes: int, end_offset: int, params: FetchParams) -> int:
+    """Returns how many bytes the fetch would get between `offset` and `end_offset`, up to about `max_bytes`.
 
-    Compaction may have removed all batches in that range. The result is then `min_bytes`, so that the fetch stops
+    Compaction may have removed all records in that range. The result is then `min_bytes`, so that the fetch stops
     waiting and the reader can skip the range.
 
     Raises the same errors as `Log.read` with `wait=False`.
@@ -311,8 +320,8 @@ def readable_bytes(log: Log, offset: int, max_bytes: int, end_offset: int, min_b
     recent = log.locate_recent(offset, max_bytes, end_offset)
     if recent is not None:
         return recent[2]
-    found = log.read(offset, max_bytes, max_offset=end_offset, wait=False)
-    return found.size if found.size or found.first_offset <= offset else min_bytes
+    found = params.read_log(log, offset, max_bytes, max_offset=end_offset, wait=False)
+    return found.size if found.size or found.first_offset <= offset else params.min_bytes
 
 
 def warm_up(cold: list[DiskLookup]) -> None:
@@ -323,7 +332,7 @@ def warm_up(cold: list[DiskLookup]) -> None:
     """
     for each in cold:
         try:
-            if found := each.log.read(each.offset, each.max_bytes, max_offset=each.max_offset):
+            if found := each.read(each.log, each.offset, each.max_bytes, max_offset=each.max_offset):
                 each.log.aborted_in(found, each.offset)
         except (ApiError, StorageError):
             continue
@@ -413,22 +422,20 @@ def _read(
     elif params.replica_id >= 0 and log.is_remote(requested.fetch_offset):
         raise ApiError(ErrorCode.OFFSET_MOVED_TO_TIERED_STORAGE)
     else:
-        found = log.read(
-            requested.fetch_offset,
-            max_bytes,
-            max_offset=end_offset,
-            min_one_batch=min_one_batch,
-            wait=wait,
-        )
+        offset = requested.fetch_offset
+        found = log.read(offset, max_bytes, max_offset=end_offset, min_one_batch=min_one_batch, wait=wait)
+        if found.first_batch_size == HEADER_BYTES and params.replica_id == CONSUMER_ID:
+            found = read_records(log, offset, max_bytes, max_offset=end_offset, min_one_batch=min_one_batch, wait=wait)
         size = found.size
-        if found.first_offset > requested.fetch_offset and not size:
-            records = _missing_end(log, end_offset)
+        if found.first_offset > offset and not size:
+            records = _missing_end(log, end_offset, params)
             size = len(records)
             aborted = [] if params.is_read_committed else None
         elif size:
             records = _records_of(found, log)
             if params.is_read_committed:
-                aborted = _as_response(log.aborted_in(found, requested.fetch_offset, wait=wait))
+                # A client would drop a producer's later records if it got a transaction without its marker.
+                aborted = _as_response(log.aborted_in(found, max(offset, found.first_offset), wait=wait))
         elif params.is_read_committed:
             aborted = []
     if follower is not None and divergence is None and is_first_read:
@@ -467,7 +474,7 @@ def _fit_to_records(
     Returns the new limit.
 
     On a slow link, the broker lowers the limit that the client asked for. `max_bytes` is the lowered limit. In a
-    compacted log, that limit may cover only an empty batch and part of the next batch. Some clients, such as KafkaJS,
+    compacted log, that limit may cover only earlier records and part of the next batch. Some clients, such as KafkaJS,
     advance only when they get records, so they would fetch the same bytes forever.
 
     For the first partition with records, the limit is therefore raised as far as needed, within the client's own
@@ -476,8 +483,9 @@ def _fit_to_records(
     allowed_bytes = min(requested.max_bytes, params.max_bytes + params.withheld_bytes - result.size)
     if (result.has_records or result.cold) and not 0 < max_bytes < allowed_bytes:
         return max_bytes
-    found = log.read(requested.fetch_offset, allowed_bytes, max_offset=end_offset, min_one_batch=False, wait=wait)
-    needed_bytes = found.size_with_first_record(requested.fetch_offset, wait=wait)
+    offset = requested.fetch_offset
+    found = read_records(log, offset, allowed_bytes, max_offset=end_offset, min_one_batch=False, wait=wait)
+    needed_bytes = found.size_with_first_record(offset, wait=wait)
     if needed_bytes is None:
         return max_bytes
     had_records, result.has_records = result.has_records, True
@@ -517,6 +525,9 @@ def _read_remote(
     if found is not None and (min_one_batch or found.first_batch_size <= max_bytes):
         size = min(found.size, max(max_bytes, found.first_batch_size))
         records: Any = found.part(0, size) or b""
+        if found.empty_end_offset > offset:
+            records = _missing_end(log, found.empty_end_offset, params)
+            size = len(records)
         data.records = records
         if params.is_read_committed:
             data.aborted_transactions = _as_response(found.aborted)
@@ -567,22 +578,22 @@ def records_at(log: Log, file: File, position: int, size: int) -> Any:
     return [FileRange(file, position, size, log.log_dir)]
 
 
-def _missing_end(log: Log, end_offset: int) -> bytes:
-    """Returns an empty batch that ends just before `end_offset`. The batch is needed if compaction has removed the last
-    batches of the log.
+def _missing_end(log: Log, end_offset: int, params: FetchParams) -> bytes:
+    """Returns a batch at the last offset before `end_offset`, for a reader that has no record left to get.
 
-    A reader advances only past offsets for which it gets a batch. Without the empty batch, followers and consumers
-    would not reach the end of the log until another record is appended. Apache Kafka's cleaner leaves such a batch in
-    the log itself, but older Kafka releases did not.
+    A reader advances only past offsets for which it gets a batch, so without one it would not reach the end of the log
+    until another record is appended. A follower stores what it gets, and so gets an empty batch, as Kafka's cleaner
+    leaves there. A consumer gets a commit marker, because an empty batch makes KafkaJS fetch without pause, and
+    kafka-go repeat records.
     """
     last_offset = end_offset - 1
     epoch = log.leader_epochs.epoch_for_offset(last_offset)
+    if epoch is None:
+        epoch = NO_EPOCH
+    if params.replica_id == CONSUMER_ID:
+        return build_marker_without_producer(last_offset, partition_leader_epoch=epoch)
     return build_batch(
-        (),
-        base_offset=last_offset,
-        last_offset=last_offset,
-        max_timestamp=NO_TIMESTAMP,
-        partition_leader_epoch=NO_EPOCH if epoch is None else epoch,
+        (), base_offset=last_offset, last_offset=last_offset, max_timestamp=NO_TIMESTAMP, partition_leader_epoch=epoch
     )
 
 

@@ -30,6 +30,10 @@ GUARDS = [
             *_of("storage.rewrite", "_copy_unless_on_disk", "_is_segment_lost", "_is_small_file_lost"),
         ],
     ),
+    (
+        ["storage/test_empty_batches.py"],
+        _of("storage.empty_batches", "read_records", "_find_end_of_empty_batches", "has_no_records"),
+    ),
     (["storage/test_producer_gaps.py"], _of("storage.producer_state", "ProducerState.remove_others")),
     (["broker/metadata/test_idle_end.py"], _of("broker.metadata.idle_end", "is_idle_end", "_changes_nothing")),
     (
@@ -127,7 +131,7 @@ GUARDS = [
             *_of("broker.tiering.deletion", "SegmentDeleter._expired", "SegmentDeleter._abandoned"),
             *_of("broker.tiering.deletion", "SegmentDeleter._is_abandoned", "SegmentDeleter._is_due"),
             *_of("broker.tiering.remote_parts", "RemoteParts._apply"),
-            *_of("broker.tiering.segment_reader", "SegmentReader._search_start"),
+            *_of("broker.tiering.segment_reader", "SegmentReader._search_start", "SegmentReader._skip_empty_batches"),
         ],
     ),
     (["broker/backup/test_idle_partitions.py"], _of("broker.backup.position_table", "_find_changed")),

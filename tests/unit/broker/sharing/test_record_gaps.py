@@ -14,6 +14,7 @@ from protocol.records.builder import build_batch
 from protocol.records.compression import compress
 from protocol.records.record import Record
 from tests.support.legacy_messages import message
+from tests.support.log_shapes import ROLL, empty_batch, write_shape
 from tests.support.waiting import until
 from tests.unit.broker import transactions
 from tests.unit.broker.mini_node import mini_node
@@ -124,3 +125,16 @@ async def test_a_compressed_message_of_an_old_format_is_no_gap(node, worker, mag
         replica.log.append_as_follower(data, leader_epoch=0, now_ms=0)
     replica.on_append()
     assert await worker.acquire() == [(0, 3, 1), (5, 5, 1)]
+
+
+@pytest.mark.parametrize("has_later_job", [True, False])
+async def test_empty_batches_deliver_nothing(node, worker, has_later_job):
+    replica = node.replicas.replica("t", 0)
+    write_shape(replica.log, [empty_batch(0, 3), ROLL, empty_batch(3, 5), empty_batch(5, 6), ROLL])
+    replica.on_append()
+    if has_later_job:
+        write_compacted(node, 6, 6, [6])
+    [data] = (await worker.fetch(max_wait_ms=0)).responses[0].partitions
+    assert [each.base_offset for each in iter_batches(data.records or b"")] == [6] * has_later_job
+    assert len(data.acquired_records) == has_later_job
+    assert [each.start_offset for each in node.services.sharing.views()] == [6]

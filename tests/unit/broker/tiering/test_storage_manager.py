@@ -218,12 +218,13 @@ async def test_random_reads_return_whole_batches_within_their_limits(setup, seed
             assert count == len(later) or found.upper_bound_offset <= max(later[count][0], offset)
 
 
-@pytest.mark.parametrize(("first", "end", "expected"), [(3, None, 6), (3, 5, 4), (38, None, 39)])
-async def test_a_read_begins_with_a_batch_that_has_records_if_it_can(setup, first, end, expected):
+async def test_a_read_begins_with_a_batch_that_has_records(setup):
     source, manager = SourceSegment(empty={3, 4, 5, 38, 39}), setup.manager({})
     await setup.copy(manager, source)
-    found = await manager.read(source.segment, source.batches[first][0], 1, source.batches[end][0] if end else 1 << 40)
-    assert content(found) == source.batches[expected][2]
+    offsets = [each[0] for each in source.batches]
+    assert content(await manager.read(source.segment, offsets[3], 1, 1 << 40)) == source.batches[6][2]
+    assert content(await manager.read(source.segment, offsets[3], 1, offsets[5])) == b""
+    assert await manager.read(source.segment, offsets[38], 1, 1 << 40) is None
 
 
 async def test_only_some_entries_of_a_long_index_are_cached(setup, monkeypatch):
@@ -424,3 +425,12 @@ async def test_an_impossible_transaction_index_is_not_believed(setup, entry):
     await setup.copy(manager, source)
     with pytest.raises(CorruptObjectError, match="transaction index"):
         await manager.aborted_transactions(source.segment)
+
+
+async def test_an_empty_batch_with_a_wrong_checksum_is_not_skipped(setup):
+    source, manager = SourceSegment(empty={3}), setup.manager({})
+    offset, _, intact = source.batches[3]
+    damaged = intact[:40] + b"!" + intact[41:]
+    source.data = source.data.replace(intact, damaged)
+    await setup.copy(manager, source)
+    assert content(await manager.read(source.segment, offset, 1, 1 << 40)) == damaged

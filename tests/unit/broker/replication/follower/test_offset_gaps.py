@@ -54,7 +54,7 @@ async def test_all_replicas_reach_the_log_end(tmp_path: Path, rest: list[bytes],
         async with connected(cluster.nodes[1]) as client:
             found = (await fetch(client, "t", 2)).records
             assert isinstance(found, memoryview)
-            assert [(each.next_offset, each.records_count) for each in iter_batches(found)] == [(4, 0)]
+            assert [(each.next_offset, each.is_control) for each in iter_batches(found)] == [(4, True)]
             answer = await produce(client, "t", batch(b"more"))
             assert (answer.error_code, answer.base_offset) == (ErrorCode.NONE, 4)
         assert cluster.ends("t") == {1: 5, 2: 5, 3: 5}
