@@ -12,7 +12,6 @@ Kafka, by contrast, starts no request until it has sent the previous response. W
 difference, this broker waits too. For example, before it rejects a batch because of too few in-sync replicas, it waits
 for the responses to the connection's earlier batches.
 
-These requests have a fast path or a cache in addition to their general path: Produce, Fetch, OffsetCommit, OffsetFetch,
-ConsumerGroupHeartbeat, Metadata, ListOffsets and ApiVersions. A follower's appends, coordinator writes and transaction
-markers have a fast path too. When you change a general path, make sure that its fast path still gives the same results.
+Several requests have a fast path or a cache, which ARCHITECTURE.md lists. When you change a general path, make sure
+that its fast path still gives the same results.
 """

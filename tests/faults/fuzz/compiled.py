@@ -27,7 +27,6 @@ from unittest.mock import patch
 
 from broker.api.dispatch import _read_client_id
 from broker.coordinator.groups.offset_requests import CommitResult, CommitTopicResult
-from broker.coordinator.groups.offsets import NO_EXPIRY, OffsetAndMetadata, Offsets
 from ops.build_native import TARGET, build_native
 from protocol.apis import request_header_version
 from protocol.compiler import holds_records
@@ -309,13 +308,6 @@ def read_commit(native: Any, data: array[int]) -> None:
         CommitTopicResult(topic.name, topic.topic_id, [CommitResult(each.partition_index) for each in topic.partitions])
         for topic in request.topics
     ]
-    found, store = Offsets(), Offsets()
-    found.count = native.store_offsets(table, request, 5, 100, found.by_group, OffsetAndMetadata)
-    committed = [(topic, each) for topic in request.topics for each in topic.partitions]
-    for at, (topic, each) in enumerate(committed, 100):
-        fields = each.committed_offset, each.committed_leader_epoch, each.committed_metadata or "", 5, NO_EXPIRY
-        store.put(request.group_id, topic.name, each.partition_index, OffsetAndMetadata(*fields, topic.topic_id, at))
-    assert (found.by_group, found.count) == (store.by_group, store.count)
 
 
 def requests() -> list[bytes]:
