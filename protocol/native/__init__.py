@@ -3,10 +3,10 @@
 In a checkout the build may be stale or for another Python. The pure Python versions of the extension's functions are
 then used, as they are on a machine without a C compiler. To read the C sources, start at `module.c`.
 
-Besides the message codec and the fast paths of produce and fetch, the extension has these parts:
+Besides the message codec and the fast paths that ARCHITECTURE.md lists, the extension has these parts:
 
-- The validation of many consecutive batches in one call (`storage/batch_run.py`). Recovery, followers and the scrubber
-  use it. `crc.c` computes the checksums with the processor's instructions, or else with tables.
+- `crc.c` computes the checksums with the processor's instructions, or else with tables.
+- `page_cache.c` reads from the page cache without waiting for the disk.
 - `marking.c` finds the live objects in short steps. That keeps a full garbage collection from stalling the event loop
   (`broker/environment/gc_marking.py`).
 - `sync_pool.c` syncs files on threads that never need the interpreter lock. Otherwise, a busy event loop would make

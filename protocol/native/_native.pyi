@@ -108,9 +108,6 @@ def encode_response(
 def encode_offsets(
     table: Table, request: object, now_ms: int, metadata_bytes_max: int, topic_class: type, partition_class: type, /
 ) -> tuple[bytes, int, list[Any]] | None: ...
-def store_offsets(
-    table: Table, request: object, now_ms: int, first_offset: int, by_group: dict[str, Any], offset_class: type, /
-) -> int: ...
 def build_batch(
     payload: Buffer, count: int, timestamp: int, attributes: int, producer_id: int, producer_epoch: int, /
 ) -> bytes: ...

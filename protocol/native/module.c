@@ -102,7 +102,6 @@ static PyMethodDef methods[] = {
     {"encode_records", encode_records, METH_VARARGS, encode_records_doc},
     {"build_batch", build_batch, METH_VARARGS, build_batch_doc},
     {"encode_offsets", (PyCFunction)(void (*)(void))encode_offsets, METH_FASTCALL, encode_offsets_doc},
-    {"store_offsets", (PyCFunction)(void (*)(void))store_offsets, METH_FASTCALL, store_offsets_doc},
     {NULL, NULL, 0, NULL},
 };
 

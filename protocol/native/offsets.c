@@ -1,5 +1,5 @@
 /* The fast path of an offset commit. It works directly from the request, without an object for each key and value:
- * `encode_offsets` builds the batch and the response, and `store_offsets` replays the batch once the log has it.
+ * `encode_offsets` builds the batch and the response.
  *
  * Values are borrowed from the request, so nothing else may change the request during a call.
  */
@@ -129,87 +129,4 @@ static PyObject *encode_offsets(PyObject *module, PyObject *const *arguments, Py
     Py_XDECREF(topics.list);
     Py_XDECREF(batch);
     return result;
-}
-
-typedef struct {
-    PyObject *by_group, *offset_class, *now_ms, *no_expiry, *no_metadata, *group_id;
-    PyObject *topic_id, *by_partition; /* of the current topic */
-    int64_t record_offset;
-    Py_ssize_t added;
-} Replay;
-
-/* Returns a borrowed reference to the dictionary under a key, which is created if it is missing, or NULL. */
-static PyObject *inner_dict(PyObject *outer, PyObject *key)
-{
-    if (outer == NULL || key == NULL)
-        return NULL;
-    PyObject *inner = PyDict_GetItemWithError(outer, key);
-    if (inner != NULL || PyErr_Occurred() || (inner = PyDict_New()) == NULL)
-        return inner;
-    int status = PyDict_SetItem(outer, key, inner);
-    Py_DECREF(inner);
-    return status < 0 ? NULL : inner;
-}
-
-static int store_offset(void *context, const Table *table, PyObject *partition)
-{
-    Replay *replay = context;
-    PyObject *index = value_at(table, partition, INDEX_AT), *metadata = value_at(table, partition, METADATA_AT);
-    PyObject *record_offset = index == NULL ? NULL : PyLong_FromLongLong(replay->record_offset++);
-    if (record_offset == NULL)
-        return 0;
-    PyObject *offset = PyObject_CallFunctionObjArgs(
-        replay->offset_class, value_at(table, partition, OFFSET_AT), value_at(table, partition, LEADER_EPOCH_AT),
-        metadata == Py_None ? replay->no_metadata : metadata, replay->now_ms, replay->no_expiry, replay->topic_id,
-        record_offset, NULL);
-    int is_good = offset != NULL && PyDict_SetItem(replay->by_partition, index, offset) == 0;
-    Py_XDECREF(offset);
-    Py_DECREF(record_offset);
-    return is_good;
-}
-
-static int store_offsets_of_topic(void *context, const Table *table, PyObject *topic)
-{
-    Replay *replay = context;
-    PyObject *partitions = value_at(table, topic, PARTITIONS_AT);
-    if (partitions != NULL && PyObject_Size(partitions) == 0)
-        return 1; /* The store has no empty dictionaries. */
-    PyObject *by_topic = inner_dict(replay->by_group, replay->group_id);
-    replay->by_partition = inner_dict(by_topic, value_at(table, topic, TOPIC_NAME_AT));
-    if (replay->by_partition == NULL || (replay->topic_id = get_topic_id(topic)) == NULL)
-        return 0;
-    Py_ssize_t before = PyDict_Size(replay->by_partition);
-    int is_good = for_each(replay, table, topic, PARTITIONS_AT, store_offset);
-    replay->added += PyDict_Size(replay->by_partition) - before;
-    Py_DECREF(replay->topic_id);
-    return is_good;
-}
-
-PyDoc_STRVAR(store_offsets_doc,
-             "store_offsets(table, request, now_ms, first_offset, by_group, offset_class) -> int\n\n"
-             "Puts the offsets of a request that encode_offsets has accepted into\n"
-             "`by_group[group][topic][partition]`, and returns how many of these keys are new.\n"
-             "`first_offset` is the batch's offset in the log.");
-
-static PyObject *store_offsets(PyObject *module, PyObject *const *arguments, Py_ssize_t count)
-{
-    (void)module;
-    const Table *table = table_argument(arguments, count, 6);
-    if (table == NULL)
-        return NULL;
-    Replay replay = {
-        .group_id = value_at(table, arguments[1], GROUP_ID_AT),
-        .now_ms = arguments[2],
-        .record_offset = PyLong_AsLongLong(arguments[3]),
-        .by_group = arguments[4],
-        .offset_class = arguments[5],
-        .no_expiry = PyLong_FromLong(-1),
-        .no_metadata = PyUnicode_FromStringAndSize("", 0),
-    };
-    int is_good = !PyErr_Occurred() && for_each(&replay, table, arguments[1], TOPICS_AT, store_offsets_of_topic);
-    Py_XDECREF(replay.no_expiry);
-    Py_XDECREF(replay.no_metadata);
-    if (!is_good && !PyErr_Occurred())
-        PyErr_SetString(PyExc_TypeError, "an OffsetCommitRequest is expected");
-    return is_good ? PyLong_FromSsize_t(replay.added) : NULL;
 }
