@@ -26,7 +26,7 @@ from client.deadline import Deadline
 from common.tcp import open_connection
 from common.tcp_info import read_tcp_info
 from credentials.errors import AuthenticationError, CertificateError, HandshakeError
-from credentials.outgoing import OPEN, Outgoing, SaslClient
+from credentials.outgoing import Outgoing, SaslClient
 from protocol.errors import DecodeError
 from protocol.exchange import (
     BEFORE_AGREEMENT,
@@ -89,7 +89,7 @@ class Connection:
         client_id: str,
         clock: Callable[[], float],
         until: float,
-        security: Outgoing = OPEN,
+        security: Outgoing,
         current_security: Callable[[], Outgoing] | None = None,
         connected: socket.socket | None = None,
         login_until: float | None = None,

@@ -35,6 +35,7 @@ from commands.connecting.connection import read_properties
 from commands.connecting.target import COMMAND_CONFIG, SCHEMA_REGISTRY
 from common.channel import receive_from_node, send_to_node
 from config.apply_messages import HISTORY_KEY, Action, ApplyReport, ApplyRequest, FileContent, PeerRequest
+from credentials.outgoing import OPEN
 from protocol.errors import ErrorCode
 from protocol.messages.create_topics import CreateTopicsRequest
 from protocol.schema import Message
@@ -217,4 +218,4 @@ class _NodeClient(Client):
     def _open(self, address: Address) -> Connection:
         if not self._unused:
             raise NodeGoneError
-        return Connection(address, "barnabas-apply", self._clock, self._due(), connected=self._unused.pop())
+        return Connection(address, "barnabas-apply", self._clock, self._due(), OPEN, connected=self._unused.pop())

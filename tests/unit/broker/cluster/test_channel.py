@@ -21,6 +21,7 @@ from broker.environment.time_slicing import run_to_completion
 from broker.metadata.dynamic_config import DynamicConfig
 from broker.network.server.listeners import Server, ServerLimits
 from broker.network.sockets import bind
+from broker.security.listener_security import ListenerSecurity
 from broker.security.origin import Origin
 from config.properties import load_node_config
 from credentials.outgoing import OPEN
@@ -73,7 +74,7 @@ class RemoteController:
         self.server = Server(dispatcher.start, ServerLimits(), SystemClock(), executor, on_login_failed=None)
         bound = bind("127.0.0.1", 0)
         self.port = bound.getsockname()[1]
-        await self.server.listen("CONTROLLER", bound)
+        await self.server.listen("CONTROLLER", bound, security=ListenerSecurity())
 
     async def stop(self) -> None:
         if self.server is not None:

@@ -18,6 +18,7 @@ from broker.network.server.listeners import SCRATCH_BYTES, ServerLimits
 from broker.network.server.quota import ConnectionLimits
 from broker.network.server.receiver import SPARING_BYTES
 from broker.network.sockets import bind
+from broker.security.listener_security import ListenerSecurity
 from protocol.apis import API_VERSIONS
 from storage.files import DiskFiles
 from tests.support.needs import needs_linux
@@ -372,7 +373,7 @@ async def test_a_broker_gets_in_and_the_client_that_was_idle_longest_makes_room(
     async with serving(ServerLimits(connections=limits)) as harness:
         bound = bind("127.0.0.1", 0)
         port = bound.getsockname()[1]
-        await harness.server.listen("INNER", bound)
+        await harness.server.listen("INNER", bound, security=ListenerSecurity())
         clients = [await harness.connect() for _ in range(3)]
         await until(lambda: harness.server.quota.waiting == 1)
         harness.server.wheel.tick(harness.server.wheel.now_s + 10)
