@@ -31,14 +31,6 @@ def ask_time_lags(client: Client, broker: int, group: str | None = None) -> list
     return ask_lag_report(client, broker, group).value
 
 
-def ask_backlogs(client: Client, broker: int) -> list[Backlog]:
-    """Asks a broker which of its groups may have left records unread for too long.
-
-    The answer covers only the groups that this broker coordinates. The request is not retried.
-    """
-    return ask_backlog_report(client, broker).value
-
-
 def ask_lag_report(client: Client, broker: int, group: str | None = None) -> Report[list[GroupLag]]:
     return _ask(client, broker, Tag.GROUP_LAG, LagQuery(group, reads_all_kinds=True), list[GroupLag])
 

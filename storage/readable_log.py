@@ -26,6 +26,7 @@ from protocol.ids import OffsetAndEpoch, TopicPartition
 from protocol.native import native as _native
 from protocol.records.batch import HEADER_BYTES
 from protocol.records.compression import DEFAULT_MAX_DECOMPRESSED_BYTES
+from protocol.records.record import NO_TIMESTAMP
 from protocol.wire import Buffer
 from storage import transaction_index
 from storage.batch_search import end_of_batches
@@ -44,7 +45,6 @@ from storage.segment import Segment
 from storage.time_lookup import TimestampAndOffset, first_at_or_after, first_with_largest, largest_from
 from storage.transaction_index import AbortedTransaction
 
-NO_TIMESTAMP: Final = -1
 _BASE_OFFSET: Final = attrgetter("base_offset")
 
 

@@ -10,7 +10,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 
 from admin.diagnosis.node_pages import get
 from client.addresses import Address
-from client.time_lag import ask_backlogs, ask_time_lags
+from client.time_lag import ask_backlog_report, ask_time_lags
 from commands.connecting.connection import open_client
 from tests.support.cluster import BROKER, COMBINED, Cluster, running_cluster
 from tests.support.kafka_commands import Commands
@@ -188,7 +188,7 @@ def test_the_console_the_metrics_a_restart_and_acls(tmp_path):
         commands.text("acl allow User:other read topic orders group secret")
         with open_client(node.bootstrap) as client:
             wait_until(lambda: [each.group for each in ask_time_lags(client, 1)] == ["open"])
-            assert ask_backlogs(client, 1) == []
+            assert ask_backlog_report(client, 1).value == []
 
 
 def test_a_group_without_an_offset_in_a_partition_that_gets_records_does_not_keep_up(cluster, run):
