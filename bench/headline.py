@@ -80,7 +80,7 @@ def comparison(results: Results, fleet_results: Results) -> Section:
     note = (
         f"These are medians for one node, which shares {cores} cores with its clients. Records of the fast clients "
         f"have 1 KB. {_describe_fleet(fleet_results)}Kafka's memory follows from its heap of 1 GB. "
-        "[Performance](docs/reference/performance.md) has the method, and the cases in which Apache Kafka is faster."
+        "[Performance](docs/reference/performance.md) has more figures, and the cases in which Apache Kafka is faster."
     )
     table = "\n".join((f"| | Barnabas | {kafka} | ratio |", "|---|---:|---:|---:|", *lines))
     return Section(_README, "comparison", f"{table}\n\n{wrap(note)}")

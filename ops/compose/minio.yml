@@ -1,4 +1,4 @@
-# Serves a volume that MinIO has written for docker-compose.tiered.yml of Barnabas 0.6 or earlier (docs/start/containers.md).
+# Serves a volume that MinIO has written for docker-compose.tiered.yml of Barnabas 0.6 or earlier (docs/internals/upgrade.md).
 #   docker compose -f docker-compose.tiered.yml -f ops/compose/minio.yml up -d --wait --build
 services:
   s3:
