@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from broker.coordinator.groups.classic.members import assigned_partitions
 from broker.lag.group_offsets import TopicKey, read_assignments, read_subscriptions
 from protocol.extensions.unowned_partitions import UnownedPartitions
 from protocol.ids import by_topic
@@ -69,5 +68,5 @@ class Ownership:
     def _read_owned(self, image: MetadataImage) -> Mapping[str, Collection[int]] | None:
         """Returns None if a leader has written the assignments in a format of its own."""
         if (classic := self._shard.classic.groups.get(self._group_id)) is not None:
-            return assigned_partitions(each.assignment for each in classic.members.values())
+            return classic.find_assigned()
         return by_topic(each for owned in read_assignments(self._shard, self._group_id, image) for each in owned)

@@ -135,12 +135,14 @@ class TopicsImage(msgspec.Struct, frozen=True):
         """
         return self.deleted_epochs.get(name, -1) + 1
 
-    def has_raised_epochs(self, name: str) -> bool:
-        """Whether the topic was recreated with leader epochs above those of its deleted predecessor. Apache Kafka's
-        controller would have started the epochs at 0 again.
+    def list_raised_epochs(self, name: str, index: int) -> range:
+        """Returns the leader epochs that a partition of a recreated topic has had, and its predecessors cannot have.
+
+        There may be none, since Apache Kafka's controller starts at 0 again.
         """
         topic, first = self.by_name.get(name), self.first_leader_epoch(name)
-        return topic is not None and all(0 < first <= each.leader_epoch for each in topic.partitions.values())
+        partition = topic.partitions.get(index) if topic is not None and first else None
+        return range(first, first if partition is None else partition.leader_epoch + 1)
 
     def partition(self, topic_id: Uuid, partition_id: int) -> PartitionRegistration | None:
         topic = self.by_id.get(topic_id)

@@ -21,7 +21,6 @@ from protocol.ids import ZERO_UUID, Uuid
 from protocol.records.record import Header
 
 TOPIC_ID_HEADER: Final = "topicId"
-TOPIC_ID_HEADER_BYTES: Final = 1 + len(TOPIC_ID_HEADER) + 1 + len(ZERO_UUID)
 TOPIC_ID_VALUE_VERSION: Final = 4
 
 

@@ -49,18 +49,19 @@ static int put_latest(PyObject *committed, PyObject *pending, const Batch *batch
                              : (uint64_t)batch->base_timestamp + (uint64_t)seen->timestamp_delta;
     PyObject *key = nullable_bytes(seen->key, seen->key_length);
     PyObject *value = key == NULL ? NULL : nullable_bytes(seen->value, seen->value_length);
-    const uint8_t *id = find_topic_id((Cursor){seen->headers, seen->end});
-    PyObject *topic_id = value == NULL ? NULL : nullable_bytes(id, id == NULL ? -1 : TOPIC_ID_BYTES);
-    PyObject *record = topic_id == NULL ? NULL
-                                        : Py_BuildValue("(LLOO)", (long long)offset_at(batch, seen->offset_delta),
-                                                        (long long)timestamp, value, topic_id);
+    int64_t length;
+    const uint8_t *content = find_own_header((Cursor){seen->headers, seen->end}, &length);
+    PyObject *header = value == NULL ? NULL : nullable_bytes(content, length);
+    PyObject *record = header == NULL ? NULL
+                                      : Py_BuildValue("(LLOO)", (long long)offset_at(batch, seen->offset_delta),
+                                                      (long long)timestamp, value, header);
     if (record != NULL)
         PyObject_GC_UnTrack(record); /* It cannot be part of a reference cycle. */
     int is_good = record != NULL && discard(committed, key) && PyDict_SetItem(committed, key, record) == 0 &&
                   (seen->value_length >= 0 || discard(pending, key));
     Py_XDECREF(key);
     Py_XDECREF(value);
-    Py_XDECREF(topic_id);
+    Py_XDECREF(header);
     Py_XDECREF(record);
     return is_good;
 }

@@ -1,19 +1,27 @@
-/* The record header with the topic id of a committed offset. protocol/extensions/topic_id_header.py documents it. */
+/* The record headers in __consumer_offsets: the topic id of a committed offset, and the details of a classic group.
+ * topic_id_header.py and group_details_header.py in protocol/extensions document them. */
 
 #define TOPIC_ID_HEADER "topicId"
+#define GROUP_DETAILS_HEADER "groupDetails"
 enum { TOPIC_ID_HEADER_BYTES = sizeof TOPIC_ID_HEADER - 1, TOPIC_ID_BYTES = 16, TOPIC_ID_VALUE_VERSION = 4 };
 
-/* Returns the id in a record's headers, or NULL if they have none. */
-static const uint8_t *find_topic_id(Cursor headers)
+static int is_named(const uint8_t *name, int64_t length, const char *expected)
 {
-    int64_t count, name_length, length;
+    return length == (int64_t)strlen(expected) && memcmp(name, expected, (size_t)length) == 0;
+}
+
+/* Returns the content of the first of these headers, and sets its length. That is -1 if a record has neither. */
+static const uint8_t *find_own_header(Cursor headers, int64_t *length)
+{
+    int64_t count, name_length;
     const uint8_t *name, *content;
     if (!take_varint(&headers, 32, &count))
-        return NULL;
-    while (count-- > 0 && take_nullable(&headers, &name, &name_length) && take_nullable(&headers, &content, &length))
-        if (name_length == TOPIC_ID_HEADER_BYTES && length == TOPIC_ID_BYTES &&
-            memcmp(name, TOPIC_ID_HEADER, TOPIC_ID_HEADER_BYTES) == 0)
+        count = 0;
+    while (count-- > 0 && take_nullable(&headers, &name, &name_length) && take_nullable(&headers, &content, length))
+        if ((*length == TOPIC_ID_BYTES && is_named(name, name_length, TOPIC_ID_HEADER)) ||
+            (*length >= 0 && is_named(name, name_length, GROUP_DETAILS_HEADER)))
             return content;
+    *length = -1;
     return NULL;
 }
 

@@ -116,6 +116,7 @@ class GroupShard:
             new_id,
             counters,
             lambda group, member, now_ms: self._stale_commits.withhold_partitions(group, member, now_ms),
+            uncommitted.may_force_rebalance,
         )
         self.streams: LazyGroupManager[StreamsGroups, StreamsGroup] = LazyGroupManager(
             STREAMS_RECORD_TYPES, streams_groups
@@ -125,7 +126,9 @@ class GroupShard:
         self._decoded_record_types = OFFSET_RECORD_TYPES.union(
             *(kind.decoded_record_types for kind in self.groups.kinds)
         )
-        self._stale_commits: StaleCommits = StaleCommits(self.classic, self.consumer, self.store, topics, timers)
+        self._stale_commits: StaleCommits = StaleCommits(
+            self.classic, self.consumer, self.store, topics, timers, uncommitted, settings
+        )
         rebalances = LossRebalances(losses, self.store, self.classic, topics, timers, uncommitted)
         self._lost_offsets = LostOffsets(losses, self.store, self.classic, rebalances, timers)
         self.offsets = OffsetRequests(
@@ -276,6 +279,7 @@ class GroupShard:
 
     def on_topics_deleted(self, topics: Mapping[str, Sequence[Uuid]]) -> None:
         """Removes the offsets of deleted topics. `topics` maps the name of each deleted topic to its topic ids."""
+        self.classic.growth.on_topics_deleted(topics)
         self._stale_commits.on_topics_deleted(topics)
         self._deleted_topics.remove({name: {*ids, ZERO_UUID} for name, ids in topics.items()}, self._end_offset)
         self.share.drop_deleted_topics()

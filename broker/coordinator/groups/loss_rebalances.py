@@ -27,14 +27,10 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from broker.coordinator.groups.classic.classic_group import ClassicGroup, GroupState
+from broker.coordinator.groups.classic.members import COOPERATIVE_ASSIGNOR
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.offsets import OffsetStore
-from broker.coordinator.groups.uncommitted_partitions import (
-    COOPERATIVE_ASSIGNOR,
-    EmptyLookup,
-    UncommittedPartitions,
-    choose_commit_wait_ms,
-)
+from broker.coordinator.groups.uncommitted_partitions import EmptyLookup, UncommittedPartitions, choose_commit_wait_ms
 from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, ShardTimers
 from broker.metadata.losses import RECENT_MS, Losses
 from protocol.extensions.log_recovery import Loss
@@ -125,13 +121,15 @@ class LossRebalances:
     def _can_reload_offsets(self, group: ClassicGroup) -> bool:
         """Whether a rebalance would make the members continue at their committed offsets.
 
-        The result is False in two cases:
+        The result is False in three cases:
 
         - The group is cooperative. Its members keep their positions through a rebalance.
         - A subscribed topic is missing. Some clients would then assign no partitions at all.
+        - The group has no commits.
         """
         topic_ids = map(self._topics.id_of, group.subscribed_topics or ())
-        return group.protocol_name != COOPERATIVE_ASSIGNOR and None not in topic_ids
+        is_useful = group.protocol_name != COOPERATIVE_ASSIGNOR and None not in topic_ids
+        return is_useful and self._uncommitted.may_force_rebalance(group)
 
     def _needs_rebalance(self, group: ClassicGroup, has_read_lost_records: Callable[[], bool]) -> bool:
         """Whether a group should rebalance after its topics have lost records.

@@ -13,7 +13,7 @@ Incoming commits: a consumer that keeps running through the loss still has posit
 later. So commits are checked for one day after the loss. An old position is recognized by its old leader epoch. But
 many clients send no epoch. For a classic group of such clients, the coordinator may force a rebalance
 (loss_rebalances.py). The members then read the corrected offsets and start a new generation. A commit from an earlier
-generation counts as an old position.
+generation counts as an old position. An eager generation that began after the loss has no old positions.
 """
 
 from __future__ import annotations
@@ -26,6 +26,7 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from broker.coordinator.groups.classic.classic_group import ClassicGroup
+from broker.coordinator.groups.classic.members import COOPERATIVE_ASSIGNOR
 from broker.coordinator.groups.loss_rebalances import LossRebalances
 from broker.coordinator.groups.offset_records import build_offset_record
 from broker.coordinator.groups.offsets import OffsetAndMetadata, OffsetKey, OffsetStore
@@ -135,6 +136,7 @@ class LostOffsets:
         self._rebalances.forget_deleted_groups()
         topics, since_ms = {each.topic for each in new}, min((each.time_ms for each in new.values()), default=0)
         for group in self._classic.groups.values():
+            group.generation_ms = min(group.generation_ms, since_ms)  # Its members have read uncorrected offsets.
             self._end_generation(group, topics, since_ms)
         self._schedule_sweep(0)
 
@@ -280,8 +282,14 @@ class LostOffsets:
         group = self._classic.groups.get(group_id)
         if group is None or generation != group.generation_id:
             return False
-        since_ms = group.current_state_timestamp_ms or 0
-        return self._rebalances.is_ending(group_id, generation, loss) or since_ms <= loss.time_ms
+        return self._rebalances.is_ending(group_id, generation, loss) or group.generation_ms <= loss.time_ms
+
+    def _has_reloaded_offsets(self, group_id: str, generation: int, loss: Loss) -> bool:
+        """Whether `generation` began after the loss, and all its members gave up their positions when they joined."""
+        group = self._classic.groups.get(group_id)
+        if group is None or generation != group.generation_id or group.generation_ms <= loss.time_ms:
+            return False
+        return group.protocol_name != COOPERATIVE_ASSIGNOR and not group.find_kept()
 
     def _is_old(
         self,
@@ -319,6 +327,8 @@ class LostOffsets:
             return True
         may_be_consumer = stored is not None and not is_transactional and now_ms < loss.time_ms + POLL_INTERVAL_MS
         if epoch == 0 and (generation >= 0 or may_be_consumer):
+            if self._has_reloaded_offsets(key.group_id, generation, loss):
+                return False
             # Some clients always send 0, and must not be held back for good.
             first = self._old_positions.setdefault(key, offset)
             if len(self._old_positions) > OLD_POSITIONS_MAX:

@@ -30,7 +30,7 @@ from itertools import islice
 from typing import TYPE_CHECKING, Final, cast
 
 from broker.coordinator.groups.classic.classic_group import ClassicGroup, GroupState
-from broker.coordinator.groups.classic.members import assigned_partitions, subscribed_topics
+from broker.coordinator.groups.classic.members import subscribed_topics
 from broker.coordinator.groups.group import Group, Groups, GroupType
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.offset_records import build_offset_record
@@ -142,7 +142,7 @@ class NewPartitionCommits:
         """
         group = self._groups.get(group_id)
         if isinstance(group, ClassicGroup):
-            by_topic = assigned_partitions(member.assignment for member in group.members.values())
+            by_topic = group.find_assigned()
             return None if by_topic is None else by_topic.get(topic, ())
         if group is not None and group.kind is GroupType.CONSUMER:
             topic_id, targets = self._topics.id_of(topic), cast("ConsumerGroup", group).target.values()

@@ -5,8 +5,8 @@ OffsetCommit has no topic id, so the commit does not say which of the two topics
 offset, and the group skips the first 100 records of the new topic.
 
 Members fetch their starting offsets when a generation (or epoch) of their group begins. Suppose that a subscribed topic
-is deleted during a generation. From then on, every offset that this generation commits under the topic's name is
-*stale*. The coordinator does three things:
+is deleted during a generation. From then on, an offset that this generation commits under the topic's name is *stale*,
+unless its leader epoch proves that it belongs to the new topic. The coordinator does three things:
 
 1. It replaces a stale offset with 0, or with the group's offset in the new topic if there is one. Just dropping the
    commit would not be enough: a member with `auto.offset.reset=latest` would skip records at its next rebalance.
@@ -17,17 +17,14 @@ is deleted during a generation. From then on, every offset that this generation 
    before the rebalance. Only the first generation that reads the new topic gets this answer. Unlike in step 1, the 0 is
    not stored. With a stored 0, a group that never commits would return to offset 0 at every restart.
 
-Current versions of Java, librdkafka and franz-go find the start of the new topic by themselves. For a group of such
-clients, the coordinator may skip the rebalance of step 2, so that the group keeps its positions in other topics.
-`_keeps_positions` has the conditions. The generation then continues, and the coordinator recognizes a stale commit by
-its leader epoch.
+A group without commits is usually *spared* the rebalance, which would cost it its positions in other topics
+(`may_force_rebalance`). Its generation continues. If it begins to commit, an offset is stale only if its leader epoch
+proves that.
 """
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
-from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Final
@@ -36,15 +33,13 @@ from msgspec.structs import replace
 
 from broker.coordinator.groups.classic.classic_group import ClassicGroup, GroupState
 from broker.coordinator.groups.classic.rebalances import RESET_WAIT_MS
+from broker.coordinator.groups.classic.records import detailed_record
 from broker.coordinator.groups.offsets import is_valid_for
 from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, ShardTimers
 from protocol.constants import NO_EPOCH
-from protocol.errors import DecodeError
-from protocol.messages.consumer_protocol import ConsumerProtocolAssignment
 from protocol.messages.offset_commit import OffsetCommitRequest
 from protocol.messages.offset_fetch import OffsetFetchResponse
 from protocol.messages.txn_offset_commit import TxnOffsetCommitRequest
-from protocol.versioned import decode_versioned
 
 if TYPE_CHECKING:
     from broker.coordinator.groups.classic.classic_groups import ClassicGroups
@@ -55,6 +50,8 @@ if TYPE_CHECKING:
     from broker.coordinator.groups.modern.assignments import Partitions
     from broker.coordinator.groups.modern.topics import TopicMetadataCache
     from broker.coordinator.groups.offsets import OffsetStore
+    from broker.coordinator.groups.settings import GroupSettings
+    from broker.coordinator.groups.uncommitted_partitions import UncommittedPartitions
     from broker.metadata.image import TopicImage
 
 TOPICS_PER_GROUP_MAX: Final = 1000
@@ -86,37 +83,20 @@ class _Deletions:
     Each value is the group epoch in which a member first fetched the offsets of the recreated topic. It is None until
     then.
     """
-    has_commits: bool = False
-    """Whether the group is known to commit offsets.
-
-    This is set to True in two cases:
-
-    - The group has any committed offset when one of its topics is deleted.
-    - A member sends a stale commit after the deletion. This case does not apply if all of the commit's offsets are
-      negative, or while the group is skipping its rebalance (`_keeps_positions`).
-    """
-    has_new_partitions: bool = False
-    """Whether a recreated topic has partitions that the group's assignment lacks.
-
-    Without a rebalance, members would find those partitions only minutes later.
-    """
+    is_spared: bool = False
+    """Whether all these topics exist again, and the coordinator has decided against a rebalance."""
 
 
+@dataclass(eq=False, repr=False)
 class StaleCommits:
-    def __init__(
-        self,
-        classic: ClassicGroups,
-        consumer: ConsumerGroups,
-        store: OffsetStore,
-        topics: TopicMetadataCache,
-        timers: ShardTimers,
-    ) -> None:
-        self._classic = classic
-        self._consumer = consumer
-        self._store = store
-        self._topics = topics
-        self._timers = timers
-        self.by_group: dict[str, _Deletions] = {}
+    _classic: ClassicGroups
+    _consumer: ConsumerGroups
+    _store: OffsetStore
+    _topics: TopicMetadataCache
+    _timers: ShardTimers
+    _uncommitted: UncommittedPartitions
+    _settings: GroupSettings
+    by_group: dict[str, _Deletions] = field(default_factory=dict)
 
     def finish_loading(self) -> Iterator[None]:
         """Finds the topics that classic groups still subscribe to, but that no longer exist.
@@ -126,7 +106,7 @@ class StaleCommits:
         """
         for group in list(self._classic.groups.values()):
             if missing := [name for name in group.subscribed_topics or () if self._topics.id_of(name) is None]:
-                self._note(group, group.generation_id, _count_assigned(group), missing)
+                self._note(group, group.generation_id, group.find_assigned() or (), missing)
             yield
 
     def on_topics_deleted(self, names: Collection[str]) -> None:
@@ -146,18 +126,27 @@ class StaleCommits:
         deleted = [name for name in names if name in used]
         if group.is_empty or not deleted:
             return
-        earlier = self._find_stale_topics(group, epoch)
         known = self._find_deletions(group) or _Deletions(group)
-        if len(known.last_epochs) > TOPICS_PER_GROUP_MAX or self._keeps_positions(group, earlier):
+        # Members that were spared have valid positions in the earlier topics, unless they have hardly had the time.
+        if len(known.last_epochs) > TOPICS_PER_GROUP_MAX or (
+            known.is_spared and (not known.recent or _validates_positions(group))
+        ):
             known.last_epochs, known.recent = {}, {}
-        by_topic = self._store.committed.by_group.get(group.group_id, {})
-        has_offsets = any(each.committed_offset >= 0 for stored in by_topic.values() for each in stored.values())
-        # An earlier deletion may have taken its offsets.
-        known.has_commits = has_offsets or (known.has_commits and bool(earlier))
+        known.is_spared = False
+        if not group.had_commits and self._uncommitted.has_commits(group):
+            group.had_commits = True
+            self._timers.schedule(("had-commits", group.group_id), 0, partial(self._store_details, group.group_id))
         known.last_epochs |= dict.fromkeys(deleted, epoch)
         known.recent |= dict.fromkeys(deleted)
         self.by_group[group.group_id] = known
         self._timers.schedule(("deleted-topic", group.group_id), DEFAULT_START_MS, partial(self._expire, known))
+
+    def _store_details(self, group_id: str, now_ms: int) -> CoordinatorResult[None]:
+        """Tells the next coordinator that the group commits, which the offsets may no longer show."""
+        group = self._classic.groups.get(group_id)
+        if group is None or group.stored is None:
+            return NOTHING
+        return CoordinatorResult(None, [detailed_record(group, group.stored, self._settings.group_value_version)])
 
     def _expire(self, known: _Deletions, now_ms: int) -> CoordinatorResult[None]:
         known.recent.clear()
@@ -179,50 +168,26 @@ class StaleCommits:
 
     def schedule_rebalances(self) -> None:
         self.by_group = {group_id: known for group_id, known in self.by_group.items() if not known.group.is_empty}
-        for known in self.by_group.values():
-            known.has_new_partitions = self._has_new_partitions(known)
         for group_id in filter(self._is_rebalance_due, self.by_group):
             self._timers.schedule(("recreated-topic", group_id), 0, partial(self._rebalance, group_id))
-
-    def _has_new_partitions(self, known: _Deletions) -> bool:
-        group = known.group
-        if not isinstance(group, ClassicGroup) or not (stale := self._find_stale_topics(group, group.generation_id)):
-            return False
-        assigned = _count_assigned(group)
-        topics = filter(None, map(self._topics.image.by_name.get, stale))
-        return any(len(topic.partitions) > assigned[topic.name] for topic in topics)
 
     def _is_rebalance_due(self, group_id: str) -> bool:
         group = self._classic.groups.get(group_id)
         if group is None or group.state not in (GroupState.STABLE, GroupState.COMPLETING_REBALANCE):
             return False
         stale = self._find_stale_topics(group, group.generation_id)
-        if not stale or any(self._topics.id_of(name) is None for name in stale):
-            return False
-        return not self._keeps_positions(group, stale)
-
-    def _keeps_positions(self, group: Group | None, stale: set[str]) -> bool:
-        """Whether a group should skip the usual rebalance after some of its topics have been deleted and recreated.
-
-        The rebalance is skipped if all of these are true:
-
-        - The members find the start of the recreated topics (`stale`) by themselves.
-        - The group also reads other topics, and has no committed offsets. A rebalance would reset its positions in the
-          other topics to `auto.offset.reset`.
-        - The group's current assignment includes every partition of the recreated topics.
-        """
-        if not stale or not isinstance(group, ClassicGroup):
-            return False
-        known = self.by_group[group.group_id]
-        if known.has_commits or known.has_new_partitions or stale.issuperset(group.subscribed_topics or ()):
-            return False
-        return group.validates_positions and all(map(self._topics.image.has_raised_epochs, stale))
+        return bool(stale) and not self.by_group[group_id].is_spared and None not in map(self._topics.id_of, stale)
 
     def _rebalance(self, group_id: str, now_ms: int) -> CoordinatorResult[None]:
         if not self._is_rebalance_due(group_id):
             return NOTHING
-        reason = "a subscribed topic was deleted and created again"
-        return self._classic.rebalances.reload_offsets(self._classic.groups[group_id], reason, now_ms)
+        group = self._classic.groups[group_id]
+        if self._uncommitted.may_force_rebalance(group, self._find_stale_topics(group, group.generation_id)):
+            return self._classic.rebalances.reload_offsets(
+                group, "a subscribed topic was deleted and created again", now_ms
+            )
+        self.by_group[group_id].is_spared = True
+        return NOTHING
 
     def withhold_partitions(self, group: ConsumerGroup, member: ConsumerMember, now_ms: int) -> Partitions:
         """Returns the partitions that a member with `group.protocol=consumer` must not be assigned yet.
@@ -281,17 +246,10 @@ class StaleCommits:
         if not stale:
             return request
         known = self.by_group[request.group_id]
-        if not known.has_commits and all(
-            each.committed_offset < 0 for topic in request.topics for each in topic.partitions
-        ):
+        offsets = (each.committed_offset for topic in request.topics for each in topic.partitions)
+        if max(offsets, default=0) < 0 and not self._uncommitted.has_commits(known.group):
             return request  # KafkaJS commits its resets, even if it commits nothing else.
-        is_validated = self._keeps_positions(group, stale)
-        if not is_validated:
-            known.has_commits = True
-        topics = [
-            self._rewind(request.group_id, topic, is_validated) if topic.name in stale else topic
-            for topic in request.topics
-        ]
+        topics = [self._rewind(known, topic) if topic.name in stale else topic for topic in request.topics]
         return replace(request, topics=topics)
 
     def drop_default_epochs(self, request: OffsetCommitRequest | TxnOffsetCommitRequest) -> None:
@@ -309,14 +267,23 @@ class StaleCommits:
                 if each.committed_leader_epoch == 0:
                     each.committed_leader_epoch = NO_EPOCH
 
-    def _rewind(self, group_id: str, topic: CommittedTopic, is_validated: bool) -> CommittedTopic:
-        partitions, old_epochs = [], range(self._topics.image.first_leader_epoch(topic.name))
+    def _is_stale(self, known: _Deletions, topic: str, commit: CommittedPartition) -> bool:
+        """Judges a commit of a generation in which the topic was deleted."""
+        new = self._topics.image.list_raised_epochs(topic, commit.partition_index)
+        epoch = commit.committed_leader_epoch
+        if not known.is_spared:
+            return epoch not in new
+        # Some clients always send 0. Without a rebalance, their commits would never be stored.
+        return bool(new) and 0 <= epoch < new.start and (epoch > 0 or _validates_positions(known.group))
+
+    def _rewind(self, known: _Deletions, topic: CommittedTopic) -> CommittedTopic:
+        partitions = []
         for each in topic.partitions:
-            if is_validated and each.committed_leader_epoch not in old_epochs:
+            if not self._is_stale(known, topic.name, each):
                 partitions.append(each)
                 continue
             partition = CommittedPartition(partition_index=each.partition_index, committed_offset=0)
-            stored = self._store.committed.get(group_id, topic.name, each.partition_index)
+            stored = self._store.committed.get(known.group.group_id, topic.name, each.partition_index)
             if stored is not None and stored.topic_id == self._topics.id_of(topic.name):
                 # A member in a later epoch may have committed it.
                 partition.committed_offset = stored.committed_offset
@@ -328,16 +295,9 @@ class StaleCommits:
 
 def _is_assigned(group: ClassicGroup | ConsumerGroup, topic: TopicImage) -> bool:
     if isinstance(group, ClassicGroup):
-        return topic.name in _count_assigned(group)
+        return topic.name in (group.find_assigned() or ())
     return any(topic.id in member.assigned for member in group.members.values())
 
 
-def _count_assigned(group: ClassicGroup) -> Counter[str]:
-    """Returns the number of assigned partitions by topic."""
-    counts: Counter[str] = Counter()
-    for member in group.members.values():
-        with suppress(DecodeError):  # The group's leader may send any bytes, or none.
-            assignment, _ = decode_versioned(ConsumerProtocolAssignment, member.assignment, allow_newer=True)
-            for each in assignment.assigned_partitions:
-                counts[each.topic] += len(each.partitions)
-    return counts
+def _validates_positions(group: ClassicGroup | ConsumerGroup) -> bool:
+    return not isinstance(group, ClassicGroup) or group.validates_positions

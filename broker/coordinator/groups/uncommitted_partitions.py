@@ -1,7 +1,8 @@
 """Keeps a group from skipping records when the coordinator itself starts a rebalance.
 
 After a rebalance, a consumer applies `auto.offset.reset` to each partition without a committed offset. That can skip
-records. So the coordinator first tries to get an offset committed in each such partition:
+records. So `may_force_rebalance` spares most groups without commits. For other groups, a rebalance for added partitions
+or lost records first tries to get an offset committed in each such partition:
 
 - If the partition is empty, the coordinator commits its start offset.
 - If the partition has records, the coordinator gives the group time to commit.
@@ -10,17 +11,21 @@ records. So the coordinator first tries to get an offset committed in each such 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Set
 from dataclasses import dataclass
-from typing import Final, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
-from broker.coordinator.groups.classic.classic_group import ClassicGroup
+from broker.coordinator.groups.classic.classic_group import ClassicGroup, GroupState
+from broker.coordinator.groups.classic.members import COOPERATIVE_ASSIGNOR
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.offset_records import build_offset_record
 from broker.coordinator.groups.offsets import OffsetAndMetadata, OffsetKey, OffsetStore
 from broker.metadata.losses import Losses
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.ids import TopicPartition, Uuid
+
+if TYPE_CHECKING:
+    from broker.coordinator.groups.consumer.consumer_group import ConsumerGroup
 
 COMMIT_WAIT_MAX_MS: Final = 30_000
 """The maximum time for which the coordinator delays a rebalance so that the members can commit offsets.
@@ -31,8 +36,6 @@ again after the rebalance.
 """
 OFFSETS_PER_CHECK_MAX: Final = 1000
 """The maximum number of empty partitions whose start offsets are committed together, in a single batch."""
-COOPERATIVE_ASSIGNOR: Final = "cooperative-sticky"
-"""The name of the cooperative assignor. With this assignor, consumers keep their positions through a rebalance."""
 
 FindEmpty: TypeAlias = Callable[[Iterable[TopicPartition]], asyncio.Future[dict[TopicPartition, int]]]
 """A function that finds the empty partitions among the given ones. It returns a future with their start offsets."""
@@ -56,10 +59,34 @@ class UncommittedPartitions:
     _losses: Losses
     _find_empty: FindEmpty
 
-    def has_commits(self, group_id: str) -> bool:
-        """Whether the group has a committed offset in any partition."""
-        by_topic = self._store.committed.by_group.get(group_id, {})
-        return any(each.committed_offset >= 0 for stored in by_topic.values() for each in stored.values())
+    def may_force_rebalance(self, group: ClassicGroup | ConsumerGroup, recreated: Set[str] = frozenset()) -> bool:
+        """Whether the coordinator may rebalance a group for added partitions, lost records, or the topics that have
+        just been `recreated`.
+
+        An eager group without commits has its positions only in memory. So it is rebalanced only if it has none to
+        lose: all its topics are new, or it has no partitions. A cooperative one loses nothing, but is left alone if its
+        members find all of the recreated topics by themselves.
+        """
+        if self.has_commits(group):
+            return True
+        if not isinstance(group, ClassicGroup):  # All its members use the classic protocol.
+            is_cooperative = group.classic_protocols.keys() == {COOPERATIVE_ASSIGNOR}
+            return is_cooperative or not any(map(self._topics.name_of, group.owners))
+        if recreated and recreated >= (group.subscribed_topics or set()):
+            return True
+        assigned = group.find_assigned()
+        if not group.is_cooperative:
+            return group.state is GroupState.STABLE and assigned is not None and not any(assigned.values())
+        if not recreated or assigned is None or not group.validates_positions:
+            return True
+        return any(self._topics.count_partitions(name) > len(assigned.get(name, ())) for name in recreated)
+
+    def has_commits(self, group: ClassicGroup | ConsumerGroup) -> bool:
+        """Whether the group has committed an offset, even if that is pending, or was deleted with its topic."""
+        by_topic = self._store.committed.by_group.get(group.group_id, {})
+        # KafkaJS commits negative offsets for its resets, even if it commits nothing else.
+        has_offsets = any(each.committed_offset >= 0 for stored in by_topic.values() for each in stored.values())
+        return has_offsets or group.had_commits or group.group_id in self._store.open_producers
 
     def find(self, group: ClassicGroup) -> dict[TopicPartition, Uuid]:
         """Returns the subscribed partitions that have no committed offset, with their topic ids."""

@@ -8,7 +8,8 @@ from typing import Final, TypeAlias
 from broker.coordinator.runtime.shard import TransactionContext
 from protocol.coordinator.group import OffsetCommitValue
 from protocol.coordinator.serde import CoordinatorRecord, encode_key, encode_value
-from protocol.extensions.topic_id_header import TOPIC_ID_HEADER_BYTES, headers_of
+from protocol.extensions.group_details_header import detach_details
+from protocol.extensions.topic_id_header import headers_of
 from protocol.native import native
 from protocol.records.batch import HEADER_BYTES, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, TRANSACTIONAL_FLAG
 from protocol.records.builder import RecordsBuilder
@@ -16,6 +17,7 @@ from protocol.records.compression import compress
 from protocol.schema import TABLES
 
 RECORD_OVERHEAD_BYTES: Final = 21  # a record's length, attributes, deltas and counts at their widest
+HEADER_OVERHEAD_BYTES: Final = 6  # the lengths of a short name and of the content
 BASE_SEQUENCE: Final = 0  # Kafka's coordinators write this with and without a producer id.
 
 Batch: TypeAlias = tuple[Sequence[CoordinatorRecord], bytes]
@@ -76,9 +78,11 @@ def build_batches(
     start, size = 0, HEADER_BYTES
     for index, record in enumerate(records):
         key = encode_key(record.key)
-        value = None if record.value is None else encode_value(record.value, record.value_version)
-        headers = headers_of(record)
-        record_size = RECORD_OVERHEAD_BYTES + len(key) + len(value or b"") + len(headers) * TOPIC_ID_HEADER_BYTES
+        message, headers = detach_details(record.value)
+        value = None if message is None else encode_value(message, record.value_version)
+        headers += headers_of(record)
+        record_size = RECORD_OVERHEAD_BYTES + len(key) + len(value or b"")
+        record_size += sum(HEADER_OVERHEAD_BYTES + len(name) + len(content or b"") for name, content in headers)
         if size_max is not None and index > start and size + record_size > size_max:
             yield records[start:index], builder.build()
             builder = new_builder()

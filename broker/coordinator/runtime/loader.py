@@ -18,8 +18,10 @@ from broker.coordinator.runtime.partition_writer import PartitionWriter
 from broker.coordinator.runtime.shard import CoordinatorShard
 from broker.environment.environment import Clock
 from broker.environment.time_slicing import TimeSlicer
-from protocol.coordinator.serde import UnknownRecordTypeError
+from protocol.coordinator.group import GroupMetadataValue
+from protocol.coordinator.serde import CoordinatorRecord, UnknownRecordTypeError
 from protocol.errors import DecodeError
+from protocol.extensions.group_details_header import GROUP_DETAILS_HEADER, decode_details, with_details
 from protocol.extensions.topic_id_header import topic_id_in, with_topic_id
 from protocol.ids import TopicPartition
 from protocol.native import native as _native
@@ -40,7 +42,7 @@ KEYS_MAX: Final = 50_000
 """
 
 LatestRecord: TypeAlias = tuple[int, int, bytes | None, bytes | None]
-"""A key's latest record, as (offset, timestamp, value, topic id from the record's header)."""
+"""A key's latest record, as (offset, timestamp, value, content of the header `topicId` or `groupDetails`)."""
 
 IS_COMPILED: Final = hasattr(_native, "latest_records")
 OFFSET_MAX: Final = 2**63 - 1
@@ -266,14 +268,25 @@ class ShardLoader:
                 await self._slices.pause()
 
     def _replay_record(self, producer_id: int, key: bytes, record: LatestRecord) -> None:
-        offset, timestamp_ms, value, topic_id = record
+        offset, timestamp_ms, value, header = record
         try:
             decoded = self._shard.decode(key, value)
         except UnknownRecordTypeError as error:
             self._unknown_types[error.record_type] = self._unknown_types.get(error.record_type, 0) + 1
         else:
-            self._shard.replay(offset, timestamp_ms, producer_id, with_topic_id(decoded, topic_id))
+            self._shard.replay(offset, timestamp_ms, producer_id, with_header(decoded, header))
+
+
+def with_header(record: CoordinatorRecord, content: bytes | None) -> CoordinatorRecord:
+    """Adds the result of `find_header` to a decoded record."""
+    if content is not None and type(record.value) is GroupMetadataValue:
+        return record._replace(value=with_details(record.value, decode_details(content)))
+    return with_topic_id(record, content)
+
+
+def find_header(record: Record) -> bytes | None:
+    return topic_id_in(record.headers) or dict(record.headers).get(GROUP_DETAILS_HEADER)
 
 
 def _latest(record: Record) -> LatestRecord:
-    return record.offset, record.timestamp, record.value, topic_id_in(record.headers)
+    return record.offset, record.timestamp, record.value, find_header(record)

@@ -288,8 +288,7 @@ DIFFERENCES: tuple[Difference, ...] = (
         "JoinGroup",
         "^$",
         "^$",
-        "After the coordinator has moved, a member without the group's current assignor waits for one rebalance. It "
-        "is rejected only if the members turn out to share no assignor with it.",
+        "A new coordinator knows all assignors of each member.",
         "Apache Kafka stores only the current assignor, and rejects the member although all others support its own.",
         unshown=SHOWN_BY_DEPLOYMENTS,
     ),
@@ -305,8 +304,8 @@ DIFFERENCES: tuple[Difference, ...] = (
         "Heartbeat",
         "^$",
         "^$",
-        "A stable group of consumers [rebalances once](../start/compatibility.md#static-members) if its leader does "
-        "not assign new partitions.",
+        "A group that commits [rebalances once](../start/compatibility.md#static-members) if its leader does not "
+        "assign new partitions.",
         "In Apache Kafka they stay unread if no member knows that it is the leader (KAFKA-13435).",
         unshown=SHOWN_BY_DEPLOYMENTS,
     ),

@@ -23,10 +23,13 @@ from typing import Final
 
 from broker.coordinator.groups.classic.members import (
     CONSUMER_PROTOCOL_TYPE,
+    COOPERATIVE_ASSIGNOR,
     ClassicMember,
     JoinReply,
     MemberSettings,
     SyncReply,
+    assigned_partitions,
+    owned_partitions,
     subscribed_topics,
     validates_positions,
 )
@@ -35,8 +38,9 @@ from protocol.coordinator.group import GroupMetadataKey, GroupMetadataValue
 from protocol.coordinator.partitioning import java_string_hash
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.errors import ApiError, ErrorCode
+from protocol.extensions.group_details_header import details_of
 from protocol.messages.describe_groups import DescribeGroupsResponse
-from protocol.messages.join_group import JoinGroupRequest, JoinGroupResponse
+from protocol.messages.join_group import JoinGroupResponse
 from protocol.messages.sync_group import SyncGroupResponse
 
 
@@ -67,6 +71,8 @@ class ClassicGroup:
     state: GroupState = GroupState.EMPTY
     previous_state: GroupState = GroupState.DEAD
     generation_id: int = 0
+    generation_ms: int = 0
+    """When the members last got their assignments, or an earlier time if that is uncertain."""
     member_epochs: dict[str, int] = field(default_factory=dict)
     """The generation that each member last received, by member id. It is filled only after a consumer group is
     downgraded to a classic group.
@@ -89,13 +95,6 @@ class ClassicGroup:
     """The member ids that were sent in MEMBER_ID_REQUIRED responses, and that no client has joined with yet. The oldest
     id comes first.
     """
-    waiting_joins: dict[int, tuple[JoinGroupRequest, JoinReply]] = field(default_factory=dict)
-    """The JoinGroup requests that are delayed until the coordinator has learned which assignors the members support.
-
-    A new member may join only if it shares an assignor with all members. But after a failover, the coordinator knows
-    only the assignor that the group chose. It learns the other assignors when the members rejoin (waiting_joins.py).
-    """
-    has_asked_for_protocols: bool = False
     pending_sync_members: dict[str, None] = field(default_factory=dict)
     assigned_generation: int = -1
     """The generation whose assignment was last appended to the log, even if that log record is not committed yet."""
@@ -110,6 +109,8 @@ class ClassicGroup:
 
     If partitions were added since then, the group may need a rebalance (growth_rebalances.py).
     """
+    had_commits: bool = False
+    """Whether the group had committed offsets when one of its topics was deleted, which may have removed them all."""
     may_lack_leader: bool = False
     """Whether the group's leader may be unaware that it is the leader.
 
@@ -144,6 +145,9 @@ class ClassicGroup:
         """Rebuilds a group from its record in the log.
 
         A rebalance that was in progress is lost. The members learn that from the responses to their next requests.
+
+        The record has each member's metadata only for the group's protocol. Until the member rejoins, that stands in
+        for the metadata of its other protocols.
         """
         group = cls(group_id, 0)
         group.stored = value
@@ -155,7 +159,11 @@ class ClassicGroup:
         group.protocol_type = value.protocol_type or None
         group.protocol_name = value.protocol
         group.leader_id = value.leader
-        for stored in value.members:
+        group.generation_ms = max(timestamp_ms, 0)
+        details = details_of(value)
+        group.had_commits, names = details.had_commits, details.index_protocols()
+        for index, stored in enumerate(value.members):
+            supported = dict.fromkeys((*names.get(index, ()), value.protocol or ""), stored.subscription)
             timeout_ms = stored.session_timeout if stored.rebalance_timeout == -1 else stored.rebalance_timeout
             member = ClassicMember(
                 stored.member_id,
@@ -165,9 +173,8 @@ class ClassicGroup:
                 rebalance_timeout_ms=timeout_ms,
                 session_timeout_ms=stored.session_timeout,
                 protocol_type=value.protocol_type,
-                protocols=((value.protocol or "", stored.subscription),),
+                protocols=tuple(supported.items()),
                 assignment=stored.assignment,
-                has_all_protocols=False,
             )
             group.members[member.member_id] = member
             group._count_supporter(member, 1)
@@ -200,7 +207,7 @@ class ClassicGroup:
 
     @property
     def has_all_members_joined(self) -> bool:
-        return not (self.pending_join_members or self.waiting_joins) and self.awaiting_join_count == len(self.members)
+        return not self.pending_join_members and self.awaiting_join_count == len(self.members)
 
     @property
     def is_rebalance_due(self) -> bool:
@@ -240,6 +247,20 @@ class ClassicGroup:
         Such members notice by themselves when a log was truncated or replaced.
         """
         return all(validates_positions(each.metadata(self.protocol_name or "")) for each in self.members.values())
+
+    @property
+    def is_cooperative(self) -> bool:
+        """Whether all members keep their positions through a rebalance. One that also lists an eager assignor does not,
+        even if the group has chosen the cooperative one.
+        """
+        return self.supporters.keys() == {COOPERATIVE_ASSIGNOR}
+
+    def find_assigned(self) -> dict[str, set[int]] | None:
+        return assigned_partitions(member.assignment for member in self.members.values())
+
+    def find_kept(self) -> set[tuple[str, int]]:
+        """Returns the partitions that members kept while they joined, which only cooperative members do."""
+        return owned_partitions(member.metadata(self.protocol_name or "") for member in self.members.values())
 
     @property
     def may_expire(self) -> bool:
@@ -517,19 +538,9 @@ class ClassicGroup:
 
     def fail_pending_requests(self, error: ErrorCode) -> None:
         """Fails all waiting JoinGroup and SyncGroup requests of the group with `error`."""
-        self.fail_waiting_joins(error)
         for member in self.members.values():
             self.respond_to_join(member, JoinGroupResponse(error_code=error, member_id=member.member_id))
             self.respond_to_sync(member, SyncGroupResponse(error_code=error))
-
-    def fail_waiting_joins(self, error: ErrorCode, group_instance_id: str | None = None) -> None:
-        """Fails the JoinGroup requests in `waiting_joins` with `error`: all of them, or only those with the given
-        instance id.
-        """
-        for number, (request, reply) in list(self.waiting_joins.items()):
-            if group_instance_id in (None, request.group_instance_id):
-                del self.waiting_joins[number]
-                reply(JoinGroupResponse(error_code=error, member_id=request.member_id))
 
     def park_sync(self, member: ClassicMember, reply: SyncReply) -> None:
         self.respond_to_sync(member, SyncGroupResponse(error_code=ErrorCode.REBALANCE_IN_PROGRESS))

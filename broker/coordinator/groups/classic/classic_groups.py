@@ -13,7 +13,6 @@ from broker.coordinator.groups.classic.classic_group import ClassicGroup, GroupS
 from broker.coordinator.groups.classic.growth_rebalances import GrowthRebalances
 from broker.coordinator.groups.classic.membership import Membership
 from broker.coordinator.groups.classic.rebalances import ClassicRebalancer
-from broker.coordinator.groups.classic.waiting_joins import WaitingJoins
 from broker.coordinator.groups.counters import GroupCounters
 from broker.coordinator.groups.group import Groups
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
@@ -52,8 +51,7 @@ class ClassicGroups:
         """The member epochs of each consumer group that is being downgraded, by group id and then by member id."""
         self.rebalances = ClassicRebalancer(self.groups, settings, timers, counters, has_all_offsets)
         self.growth = GrowthRebalances(self.groups, self.rebalances, topics, timers, uncommitted, has_due_commits)
-        waiting = WaitingJoins(self.rebalances, timers)
-        self.membership = Membership(self.groups, all_groups, self.rebalances, waiting, topics, settings, new_id)
+        self.membership = Membership(self.groups, all_groups, self.rebalances, topics, settings, new_id)
 
     # ---- the log
 
@@ -67,6 +65,7 @@ class ClassicGroups:
         if was_consumer_group and value.members:
             group = ClassicGroup.from_stored(key.group, value)
             group.member_epochs = self.member_epochs.pop(key.group, {})
+            group.generation_ms = 0  # The members keep the positions that they had in the consumer group.
             # Only a static member's return downgrades a group without a rebalance, which would name a leader.
             group.may_lack_leader = bool(group.static_members)
             self._open(group, timestamp_ms)

@@ -13,28 +13,24 @@ wasted, because the leader would assign only the partitions in its cached metada
 the leader might not know that it is the leader, as in the first two cases.
 
 A coordinator starts at most one rebalance for each new partition. So an assignor that leaves partitions out on purpose
-cannot cause endless rebalances.
+cannot cause endless rebalances. If a rebalance would cost the group its positions (`may_force_rebalance`), the new
+partitions stay without an owner until the group commits, or rebalances by itself.
 """
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
 from broker.coordinator.groups.classic.classic_group import ClassicGroup, GroupState
-from broker.coordinator.groups.classic.members import assigned_partitions, owned_partitions
 from broker.coordinator.groups.classic.rebalances import ClassicRebalancer
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
-from broker.coordinator.groups.uncommitted_partitions import (
-    COOPERATIVE_ASSIGNOR,
-    EmptyLookup,
-    UncommittedPartitions,
-    choose_commit_wait_ms,
-)
+from broker.coordinator.groups.uncommitted_partitions import EmptyLookup, UncommittedPartitions, choose_commit_wait_ms
 from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, ShardTimers
+from protocol.extensions.group_details_header import details_of
 from protocol.ids import TopicPartition
 
 CHECK_INTERVAL_MS: Final = 5000
@@ -94,6 +90,11 @@ class GrowthRebalances:
         self._is_scan_due = True
         self._timers.schedule(SCAN_KEY, 0, self._scan)
 
+    def on_topics_deleted(self, names: Collection[str]) -> None:
+        """Makes all partitions count as new if one of these topics is created again."""
+        for group in self._groups.values():
+            group.checked_sizes |= {name: 0 for name in group.checked_sizes if name in names}
+
     def _scan(self, now_ms: int) -> CoordinatorResult[None]:
         if not self._unscanned:
             self._unscanned.extend(self._groups)
@@ -109,13 +110,18 @@ class GrowthRebalances:
         """Starts watching a group for new partitions. Called when a group is loaded, or downgraded to a classic group.
 
         Partitions above the highest assigned one count as new. For example, if partitions 0-3 of a topic are assigned,
-        partition 4 is new.
+        partition 4 is new. A topic without any assigned partition is new only if it was missing at the assignment.
+        Otherwise the assignor has left it out.
         """
-        assigned = _find_assigned(group) if group.subscribed_topics else None
-        if assigned is not None:
-            topics = group.subscribed_topics or ()
-            group.checked_sizes = {name: max(assigned.get(name, ()), default=-1) + 1 for name in topics}
-            self._watch(group)
+        assigned = group.find_assigned() if group.subscribed_topics else None
+        if assigned is None:
+            return
+        missing = details_of(group.stored).missing_topics
+        for name in group.subscribed_topics or ():
+            size = self._topics.count_partitions(name)
+            highest = max(assigned.get(name, ()), default=size)
+            group.checked_sizes[name] = 0 if name in missing else min(highest + 1, size)
+        self._watch(group)
 
     def _watch(self, group: ClassicGroup) -> None:
         wait = self._waits.get(group.group_id)
@@ -140,7 +146,7 @@ class GrowthRebalances:
             return NOTHING
         if group.state is not GroupState.STABLE or group.generation_id != wait.generation_id:
             return self._check_later(_Wait(group, group.generation_id))
-        assigned = _find_assigned(group)
+        assigned = group.find_assigned()
         unassigned = None if assigned is None else self._find_unassigned(group, assigned)
         if assigned is None or unassigned is None:
             self._mark_checked(group)
@@ -149,7 +155,8 @@ class GrowthRebalances:
             # Some clients assign nothing while a topic is missing. Its creation starts this check again.
             return NOTHING
         wait.leader_ms += CHECK_INTERVAL_MS
-        if (wait.leader_ms < LEADER_WAIT_MS and not group.may_lack_leader) or self._has_due_commits(group_id):
+        is_early = wait.leader_ms < LEADER_WAIT_MS and not group.may_lack_leader
+        if is_early or self._has_due_commits(group_id) or not self._uncommitted.may_force_rebalance(group):
             return self._check_later(wait)
         if (result := self._protect_positions(wait, assigned, now_ms)) is not None:
             self._check_later(wait)
@@ -164,7 +171,7 @@ class GrowthRebalances:
         A partition is skipped if a member's JoinGroup request listed it as owned. Such a partition is unassigned only
         because a cooperative rebalance is moving it.
         """
-        moving = owned_partitions(each.metadata(group.protocol_name or "") for each in group.members.values())
+        moving = group.find_kept()
         for name, size in sorted(group.checked_sizes.items()):
             for index in range(size, self._topics.count_partitions(name)):
                 if index not in assigned.get(name, ()) and (name, index) not in moving:
@@ -186,14 +193,10 @@ class GrowthRebalances:
         can skip records. If such a partition is empty, this method commits its start offset. If it has records, this
         method waits for the group to commit.
 
-        For two kinds of group, this method returns None at once:
-
-        - A group that uses the cooperative assignor. Its members keep their positions through a rebalance.
-        - A group that has never committed. Such a group would never update an offset that was committed on its behalf,
-          so it would go back to that offset after every restart.
+        A cooperative group need not wait, because its members keep their positions through a rebalance.
         """
         group, uncommitted = wait.group, self._uncommitted
-        if group.protocol_name == COOPERATIVE_ASSIGNOR or not uncommitted.has_commits(group.group_id):
+        if group.is_cooperative:
             return None
         missing = {
             each: topic_id
@@ -208,7 +211,3 @@ class GrowthRebalances:
             return CoordinatorResult(None, uncommitted.commit_empty(group.group_id, lookup, missing, now_ms))
         wait.lookup = wait.lookup or uncommitted.look_up(missing)
         return NOTHING
-
-
-def _find_assigned(group: ClassicGroup) -> dict[str, set[int]] | None:
-    return assigned_partitions(member.assignment for member in group.members.values())

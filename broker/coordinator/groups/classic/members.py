@@ -38,6 +38,7 @@ Protocols: TypeAlias = tuple[tuple[str, bytes], ...]
 NO_ASSIGNMENT = b""
 
 CONSUMER_PROTOCOL_TYPE: Final = "consumer"
+COOPERATIVE_ASSIGNOR: Final = "cooperative-sticky"
 
 _VERSION: Final = struct.Struct(">h")
 
@@ -50,7 +51,6 @@ class MemberSettings(NamedTuple):
     rebalance_timeout_ms: int
     session_timeout_ms: int
     protocols: Protocols
-    has_all_protocols: bool = True
 
 
 @dataclass(slots=True, eq=False, repr=False)
@@ -65,12 +65,6 @@ class ClassicMember:
     protocol_type: str
     protocols: Protocols
     assignment: bytes = NO_ASSIGNMENT
-    has_all_protocols: bool = True
-    """Whether all of the member's protocols are known.
-
-    The log stores only the protocol that the group has chosen. So this is False for a member that was loaded from the
-    log, until the member rejoins.
-    """
     awaiting_join: JoinReply | None = None
     awaiting_sync: SyncReply | None = None
     is_new: bool = False
@@ -87,24 +81,18 @@ class ClassicMember:
             protocol_type=self.protocol_type,
             protocols=self.protocols,
             assignment=self.assignment,
-            has_all_protocols=self.has_all_protocols,
         )
 
     @property
     def settings(self) -> MemberSettings:
         return MemberSettings(
-            self.client_id,
-            self.client_host,
-            self.rebalance_timeout_ms,
-            self.session_timeout_ms,
-            self.protocols,
-            self.has_all_protocols,
+            self.client_id, self.client_host, self.rebalance_timeout_ms, self.session_timeout_ms, self.protocols
         )
 
     def apply(self, settings: MemberSettings) -> None:
         self.client_id, self.client_host = settings.client_id, settings.client_host
         self.rebalance_timeout_ms, self.session_timeout_ms = settings.rebalance_timeout_ms, settings.session_timeout_ms
-        self.protocols, self.has_all_protocols = settings.protocols, settings.has_all_protocols
+        self.protocols = settings.protocols
 
     @property
     def is_static(self) -> bool:

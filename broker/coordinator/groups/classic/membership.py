@@ -13,7 +13,6 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from functools import partial
 from typing import Final
 
 from broker.coordinator.groups.classic.classic_group import ClassicGroup, GroupState
@@ -34,7 +33,6 @@ from broker.coordinator.groups.classic.records import (
     replacement_record,
 )
 from broker.coordinator.groups.classic.static_members import find_outdated_assignment
-from broker.coordinator.groups.classic.waiting_joins import WaitingJoins
 from broker.coordinator.groups.group import ClientInfo, Groups
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.settings import GroupSettings
@@ -60,7 +58,6 @@ class Membership:
     _all_groups: Groups
     """All groups of the shard, including the non-classic ones."""
     _rebalances: ClassicRebalancer
-    _waiting: WaitingJoins
     _topics: TopicMetadataCache
     _settings: GroupSettings
     _new_id: Callable[[], str]
@@ -80,17 +77,11 @@ class Membership:
             if member_id != UNKNOWN_MEMBER_ID:
                 return _refuse_join(reply, member_id, ErrorCode.UNKNOWN_MEMBER_ID)
             return self._join_new_group(client, request, reply, now_ms, [] if present is None else present.deletion())
-        if request.group_instance_id is not None:
-            # The request of a process that has stopped meanwhile would fence its successor.
-            group.fail_waiting_joins(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, request.group_instance_id)
         sender = group.find_sender(member_id, request.group_instance_id)
         if not self._has_capacity_for(group, sender):
             group.remove(member_id)
             return _refuse_join(reply, UNKNOWN_MEMBER_ID, ErrorCode.GROUP_MAX_SIZE_REACHED)
-        is_compatible = _is_compatible(group, sender, request)
-        if is_compatible is None:
-            return self._waiting.add(group, request, reply, partial(self.join, client, request, reply), now_ms)
-        if not is_compatible:
+        if not _is_compatible(group, sender, request):
             return _refuse_join(reply, member_id, ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
         if member_id == UNKNOWN_MEMBER_ID:
             return self._join_new_member(group, client, request, reply, now_ms)
@@ -447,21 +438,17 @@ class Membership:
         return ErrorCode.NONE
 
 
-def _is_compatible(group: ClassicGroup, sender: ClassicMember | None, request: JoinGroupRequest) -> bool | None:
+def _is_compatible(group: ClassicGroup, sender: ClassicMember | None, request: JoinGroupRequest) -> bool:
     """Whether the JoinGroup request lists a protocol that all other members support.
 
-    Returns None if the coordinator cannot tell because it lacks the full protocol list of some members. If `sender` is
-    already a member, its old protocols are ignored, because the request replaces them.
+    If `sender` is already a member, its old protocols are ignored, because the request replaces them.
     """
     names = [each.name for each in request.protocols]
     if group.supports(request.protocol_type, names):
         return True
     if group.is_empty or request.protocol_type != group.protocol_type:
         return False
-    others = [each for each in group.members.values() if each is not sender]
-    if shares_protocol(names, [each.protocol_names for each in others]):
-        return True
-    return None if shares_protocol(names, [each.protocol_names for each in others if each.has_all_protocols]) else False
+    return shares_protocol(names, [each.protocol_names for each in group.members.values() if each is not sender])
 
 
 def _when_committed(group: ClassicGroup, reply: Callable[[ErrorCode], None]) -> CoordinatorResult[None]:

@@ -212,7 +212,6 @@ class ClassicRebalancer:
         self._timers.cancel(_join_key(group.group_id))
         self._timers.cancel(_resets_key(group.group_id))
         group.awaits_resets = False
-        group.fail_waiting_joins(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
         self._remove_absent(group)
         if not group.elect_joined_leader() and group.members:
             # Only static members are left, and none of them has rejoined. They will, or their sessions end.
@@ -304,6 +303,7 @@ class ClassicRebalancer:
             member.assignment = assignments.get(member.member_id, NO_ASSIGNMENT)
         self._respond_to_syncs(group, ErrorCode.NONE)
         group.transition_to(GroupState.STABLE, now_ms)
+        group.generation_ms = now_ms
         self._counters.completed_rebalances += 1
 
     def reset_assignments(self, group: ClassicGroup, error: ErrorCode) -> None:

@@ -13,6 +13,7 @@ from broker.coordinator.groups.classic.classic_group import ClassicGroup
 from broker.coordinator.groups.classic.members import ClassicMember
 from protocol.coordinator.group import GroupMetadataKey, GroupMetadataValue
 from protocol.coordinator.serde import CoordinatorRecord
+from protocol.extensions.group_details_header import GroupDetails, details_of, with_details
 
 
 def group_metadata_record(group: ClassicGroup, assignments: Mapping[str, bytes], version: int) -> CoordinatorRecord:
@@ -42,6 +43,21 @@ def group_metadata_record(group: ClassicGroup, assignments: Mapping[str, bytes],
         current_state_timestamp=_timestamp_of(group),
         members=members,
     )
+    return detailed_record(group, value, version)
+
+
+def detailed_record(group: ClassicGroup, value: GroupMetadataValue, version: int) -> CoordinatorRecord:
+    """Returns a record with `value` and the group's current details. A member that has left keeps its stored ones."""
+    earlier = details_of(value).index_protocols()
+    lists: dict[tuple[str, ...], list[int]] = {}
+    for index, stored in enumerate(value.members):
+        member = group.members.get(stored.member_id)
+        names = earlier.get(index) if member is None else tuple(member.protocol_names)
+        if names and names != (value.protocol,):
+            lists.setdefault(names, []).append(index)
+    protocols = tuple((names, tuple(indexes)) for names, indexes in lists.items())
+    missing = tuple(sorted(name for name, size in group.checked_sizes.items() if not size))
+    value = with_details(value, GroupDetails(protocols, missing, group.had_commits))
     return CoordinatorRecord(GroupMetadataKey(group=group.group_id), value, version)
 
 
@@ -79,7 +95,7 @@ def renaming_record(group: ClassicGroup, member: ClassicMember, version: int) ->
         leader=member.member_id if stored.leader == old.member_id else stored.leader,
         members=[replace(each, member_id=member.member_id) if each is old else each for each in stored.members],
     )
-    return CoordinatorRecord(GroupMetadataKey(group=group.group_id), value, version)
+    return detailed_record(group, value, version)
 
 
 def empty_group_record(group: ClassicGroup, version: int) -> CoordinatorRecord:

@@ -17,7 +17,7 @@ checked, and metadata that cannot be parsed causes no rebalance.
 from __future__ import annotations
 
 from broker.coordinator.groups.classic.classic_group import ClassicGroup
-from broker.coordinator.groups.classic.members import ClassicMember, Protocols, assigned_partitions, subscribed_topics
+from broker.coordinator.groups.classic.members import ClassicMember, Protocols, subscribed_topics
 from broker.metadata.image import TopicsImage
 
 
@@ -37,7 +37,7 @@ def find_outdated_assignment(
         return None
     if topics != stored_topics:
         return f"the topics of {member.group_instance_id} have changed"
-    owned = assigned_partitions(each.assignment for each in group.members.values())
+    owned = group.find_assigned()
     if owned is None:
         return None
     # A leader that restarts forgets which partitions it has assigned, also those of the other members' topics.

@@ -45,6 +45,7 @@ class ClassicMembers:
     _sessions: ConsumerSessions
     _settings: GroupSettings
     _new_id: Callable[[], str]
+    _may_force_rebalance: Callable[[ConsumerGroup], bool]
 
     # ---- JoinGroup
 
@@ -76,25 +77,14 @@ class ClassicMembers:
         """Raises ApiError unless the JoinGroup lists a protocol that all other classic members support.
 
         The group needs a common protocol in case it is later downgraded to a classic group.
-
-        A classic group's record stores only one protocol per member. So if a member was loaded from such a record, the
-        coordinator may not know all of the member's protocols. If the JoinGroup conflicts only with such loaded
-        members, the error is retriable. The coordinator then tells the loaded members to rejoin, which makes them send
-        all their protocols.
         """
         names = [each.name for each in request.protocols]
         if any(group.classic_protocols.get(name, 0) == group.classic_count for name in names):
             return
         sender_id = request.member_id or group.static_members.get(request.group_instance_id or "")
         others = [each for each in group.members.values() if each.classic is not None and each.member_id != sender_id]
-        if shares_protocol(names, [each.classic_protocol_names for each in others]):
-            return
-        if not shares_protocol(
-            names, [each.classic_protocol_names for each in filter(group.has_all_protocols, others)]
-        ):
+        if not shares_protocol(names, [each.classic_protocol_names for each in others]):
             raise ApiError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
-        group.asks_for_protocols = True
-        raise ApiError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
 
     def _join(
         self,
@@ -139,8 +129,6 @@ class ClassicMembers:
             if error:
                 reply(JoinGroupResponse(error_code=append_error(error)))
                 return
-            if member_id in group.members:
-                group.with_all_protocols.add(member_id)
             self._sessions.prolong(group.group_id, member)
             self._sessions.await_sync(group.group_id, member)
             reply(response)
@@ -232,8 +220,7 @@ class ClassicMembers:
         group = self._groups[request.group_id]
         member = self._classic_member(group, request.member_id, request.group_instance_id, request.generation_id)
         self._sessions.prolong(group.group_id, member)
-        is_asked = group.asks_for_protocols and not group.has_all_protocols(member)
-        if not (is_asked or _is_rebalancing(group, member) or self._needs_assignment(group)):
+        if not (_is_rebalancing(group, member) or self._needs_assignment(group)):
             return CoordinatorResult(HeartbeatResponse(), saw=())
         self._sessions.await_join(group.group_id, member)
         return CoordinatorResult(HeartbeatResponse(error_code=ErrorCode.REBALANCE_IN_PROGRESS), saw=())
@@ -245,7 +232,8 @@ class ClassicMembers:
         the coordinator tells them to rejoin instead. Apache Kafka does not do this, and leaves new partitions
         unassigned until a member joins.
         """
-        return group.classic_count == len(group.members) and self._is_assignment_stale(group)
+        is_needed = group.classic_count == len(group.members) and self._is_assignment_stale(group)
+        return is_needed and (group.epoch > group.assignment_epoch or self._may_force_rebalance(group))
 
     def _is_assignment_stale(self, group: ConsumerGroup) -> bool:
         is_old = group.epoch > group.assignment_epoch

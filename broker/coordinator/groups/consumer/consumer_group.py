@@ -56,13 +56,8 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         self.classic_count = 0
         """The number of members that use the classic protocol."""
         self.classic_protocols = ReferenceCounts()
-        self.with_all_protocols: set[str] = set()
-        """The ids of the classic members whose JoinGroup this coordinator has seen. Only for these members is the full
-        protocol list known. Kept only in memory.
-        """
-        self.asks_for_protocols = False
-        """Whether classic members must rejoin, so that the coordinator learns all their protocols. Kept only in
-        memory."""
+        self.had_commits = False
+        """Like `ClassicGroup.had_commits`, but kept only in memory."""
         self.has_partition_metadata = False
         """Whether the log has a partition metadata record for this group. Only Apache Kafka before 4.1 wrote such
         records.
@@ -93,7 +88,6 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         member = self.members.pop(member_id, None)
         if member is None:
             return
-        self.with_all_protocols.discard(member_id)
         self._count(member, None)
         self._release(member)
         self._note_instance_id(member, None)
@@ -169,14 +163,6 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         if not member.pattern:
             return member.topics
         return member.topics | self.patterns.get(member.pattern, NOT_RESOLVED).topics
-
-    def has_all_protocols(self, member: ConsumerMember) -> bool:
-        """Whether the coordinator knows every protocol that a classic member supports.
-
-        A classic group's record stores only the one protocol that the group chose. A member that was loaded from such a
-        record may support other protocols too.
-        """
-        return len(member.classic_protocol_names) != 1 or member.member_id in self.with_all_protocols
 
     def preferred_assignor(self, default: str) -> str:
         """Returns the assignor that most members ask for."""

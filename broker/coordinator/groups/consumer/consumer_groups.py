@@ -52,6 +52,7 @@ class ConsumerGroups(ModernGroups[ConsumerGroup, DescribedGroup]):
         new_id: Callable[[], str],
         counters: GroupCounters,
         withhold: WithholdPartitions,
+        may_force_rebalance: Callable[[ConsumerGroup], bool],
     ) -> None:
         """Creates a shard's empty set of consumer groups.
 
@@ -63,7 +64,9 @@ class ConsumerGroups(ModernGroups[ConsumerGroup, DescribedGroup]):
         assignors = {name: ASSIGNORS[name] for name in settings.consumer_assignors}
         self.rebalances = ConsumerRebalancer(assignors, topics, settings, counters, withhold)
         self.sessions = ConsumerSessions(self.groups, member_epochs, topics, settings, timers)
-        self.classic_members = ClassicMembers(self.groups, topics, self.rebalances, self.sessions, settings, new_id)
+        self.classic_members = ClassicMembers(
+            self.groups, topics, self.rebalances, self.sessions, settings, new_id, may_force_rebalance
+        )
         patterns = PatternSearches(self.groups, topics, settings, timers)
         self.heartbeats = ConsumerHeartbeats(
             self.groups, all_groups, self._new_group, topics, self.rebalances, self.sessions, patterns, settings, new_id

@@ -5,18 +5,20 @@ import pytest
 from protocol.errors import ErrorCode
 from protocol.extensions.log_recovery import Loss
 from protocol.ids import TopicPartition
+from protocol.messages.consumer_protocol import ConsumerProtocolSubscription as Subscription
+from protocol.versioned import encode_versioned
 from tests.unit.broker.coordinator.groups.bench import SESSION_MS, T0, now, started
 from tests.unit.broker.coordinator.groups.test_stale_commits import create, delete, join
 
 
-async def lose_records(*topics, commits, offset=9, leader_epoch=-1, empty=(), **options):
+async def lose_records(*topics, commits, offset=9, leader_epoch=-1, empty=(), ago_ms=0, **options):
     """All three partitions of the topic t continue at offset 5."""
     bench = await started()
     member = join(bench, "t", *topics, **options)
     for index in range(commits):
         bench.commit({("t", index): offset}, *member, leader_epoch=leader_epoch)
     bench.empty_partitions.update(empty)
-    loss = Loss(leader_epoch=1, end_offset=5, time_ms=bench.time.wall_ms())
+    loss = Loss(leader_epoch=1, end_offset=5, time_ms=bench.time.wall_ms() - ago_ms)
     bench.losses.by_topic["t"], bench.losses.latest_ms = dict.fromkeys(range(3), (loss,)), loss.time_ms
     for listener in bench.losses.listeners:
         listener({TopicPartition("t", index) for index in range(3)})
@@ -111,6 +113,42 @@ async def test_a_group_that_validates_and_commits_leader_epochs_is_judged_by_tho
     if fails_over:
         await bench.fail_over()
     assert await_rebalance(bench, member) is None
+
+
+@pytest.mark.parametrize("fails_over", [False, True])
+@pytest.mark.parametrize(("assignor", "stored"), [("range", 12), ("cooperative-sticky", 5)])
+async def test_epoch_0_is_not_suspect_in_a_later_eager_generation(assignor, stored, fails_over):
+    bench, (member_id, _) = await lose_records(commits=1, offset=3, assignor=assignor)
+    bench.time.pass_ms(1)
+    member = join(bench, "t", member_id=member_id, assignor=assignor)
+    if fails_over:
+        await bench.fail_over()
+    bench.commit({T0: 12}, *member, leader_epoch=0)
+    assert bench.offsets() == {T0: stored}
+
+
+async def test_epoch_0_stays_suspect_if_a_member_has_kept_partitions_with_another_cooperative_assignor():
+    bench, (member_id, _) = await lose_records(commits=1, offset=3, assignor="stream")
+    bench.time.pass_ms(1)
+    kept = Subscription(topics=["t"], owned_partitions=[Subscription.TopicPartition(topic="t", partitions=[0])])
+    generation_id = now(bench.join(member_id, protocols=[("stream", encode_versioned(kept, 3))])).generation_id
+    now(bench.sync(member_id, generation_id))
+    bench.commit({T0: 12}, member_id, generation_id, leader_epoch=0)
+    assert bench.offsets() == {T0: 5}
+
+
+async def test_epoch_0_stays_suspect_while_the_old_generation_ends():
+    bench, member = await lose_records(commits=1, offset=3)
+    bench.time.pass_ms(1)
+    bench.join_known()
+    bench.commit({T0: 12}, *member, leader_epoch=0)
+    assert bench.offsets() == {T0: 5}
+
+
+async def test_epoch_0_stays_suspect_in_a_generation_that_began_before_the_coordinator_knew_of_the_loss():
+    bench, member = await lose_records(commits=1, offset=3, ago_ms=1000)
+    bench.commit({T0: 12}, *member, leader_epoch=0)
+    assert bench.offsets() == {T0: 5}
 
 
 async def test_an_empty_partition_gets_its_start_unless_the_group_commits_first():

@@ -172,13 +172,63 @@ async def test_the_consumer_protocol_withholds_only_the_new_partitions_that_have
     bench.assert_log_says_the_same()
 
 
-@pytest.mark.parametrize(("topics", "version", "leader_epoch"), [("t", 3, 1), ("tu", 0, 1), ("tu", 2, 1), ("tu", 3, 0)])
-async def test_a_group_without_offsets_gives_up_its_positions_in_the_deleted_topic_too(topics, version, leader_epoch):
+@pytest.mark.parametrize("version", [0, 2, 3])
+@pytest.mark.parametrize(("topics", "expected"), [("t", ErrorCode.REBALANCE_IN_PROGRESS), ("tu", ErrorCode.NONE)])
+async def test_a_group_without_commits_rebalances_only_if_it_has_no_other_topic(topics, expected, version):
     bench = await started()
     member = join(bench, *topics, version=version)
     delete(bench, "t")
-    create(bench, "t", leader_epoch)
-    assert bench.heartbeat(*member) == ErrorCode.REBALANCE_IN_PROGRESS
+    create(bench, "t", partitions=4)
+    assert bench.heartbeat(*member) == expected
+
+
+@pytest.mark.parametrize(
+    ("version", "pause_ms", "expected"),
+    [(0, 0, ErrorCode.REBALANCE_IN_PROGRESS), (0, DEFAULT_START_MS, ErrorCode.NONE), (3, 0, ErrorCode.NONE)],
+)
+async def test_a_group_without_commits_keeps_its_valid_positions_in_a_topic_that_was_recreated_earlier(
+    version, pause_ms, expected
+):
+    bench = await started()
+    member = join(bench, "t", "u", version=version)
+    delete(bench, "t")
+    create(bench, "t")
+    for _ in range(0, pause_ms, 5000):
+        bench.time.pass_ms(5000)
+        bench.heartbeat(*member)
+    delete(bench, "u")
+    create(bench, "u")
+    assert bench.heartbeat(*member) == expected
+
+
+@pytest.mark.parametrize(
+    ("version", "first_epoch", "sent_epoch", "stored"),
+    [(0, 3, -1, 10), (2, 3, 0, 10), (0, 3, 2, 0), (0, 3, 3, 10), (3, 3, 0, 0), (3, 0, 0, 10)],
+)
+async def test_a_spared_group_that_begins_to_commit_is_corrected_only_on_proof(
+    version, first_epoch, sent_epoch, stored
+):
+    bench = await started()
+    bench.create_topic("t", leader_epoch=2)
+    member = join(bench, "t", "u", version=version)
+    delete(bench, "t")
+    create(bench, "t", first_epoch)
+    bench.commit({T0: 10}, *member, leader_epoch=sent_epoch)
+    create(bench, "unrelated")
+    assert (bench.offsets(), bench.heartbeat(*member)) == ({T0: stored}, ErrorCode.NONE)
+
+
+@pytest.mark.parametrize(
+    ("current_epoch", "sent_epoch", "stored"), [(4, 2, 0), (4, 3, 10), (4, 4, 10), (4, 5, 0), (4, -1, 0), (1, 1, 0)]
+)
+async def test_a_commit_with_an_epoch_that_only_the_new_topic_has_is_stored_as_it_is(current_epoch, sent_epoch, stored):
+    bench = await started()
+    bench.create_topic("t", leader_epoch=2)
+    member = join(bench, "t")
+    delete(bench, "t")
+    create(bench, "t", current_epoch)
+    bench.commit({T0: 10}, *member, leader_epoch=sent_epoch)
+    assert bench.offsets() == {T0: stored}
 
 
 @pytest.mark.parametrize("fails_over", [False, True])
@@ -278,10 +328,13 @@ async def test_a_tool_that_asks_before_the_members_does_not_change_where_they_st
     assert fetch_first_offsets(bench) == [0, -1]
 
 
-@pytest.mark.parametrize(("partitions", "expected"), [(2, ErrorCode.NONE), (4, ErrorCode.REBALANCE_IN_PROGRESS)])
-async def test_added_partitions_need_a_rebalance_even_if_the_members_validate_their_positions(partitions, expected):
+@pytest.mark.parametrize(
+    ("version", "partitions", "expected"),
+    [(3, 3, ErrorCode.NONE), (3, 4, ErrorCode.REBALANCE_IN_PROGRESS), (2, 3, ErrorCode.REBALANCE_IN_PROGRESS)],
+)
+async def test_a_cooperative_group_without_commits_rebalances_unless_it_finds_the_topic(version, partitions, expected):
     bench = await started()
-    member = join(bench, "t", "u", version=3)
+    member = join(bench, "t", "u", version=version, assignor="cooperative-sticky")
     delete(bench, "t")
     create(bench, "t", partitions=partitions)
     assert bench.heartbeat(*member) == expected

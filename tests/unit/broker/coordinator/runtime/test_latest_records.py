@@ -205,9 +205,11 @@ def test_the_records_of_aborted_transactions_are_left_out() -> None:
         ([("topicId", b"i" * 16)], b"i" * 16),
         ([("other", None), ("topicID", b"x" * 16), ("topicId", b"x"), ("topicId", b"i" * 16)], b"i" * 16),
         ([("topicId", None), ("topicId", b"x" * 17)], None),
+        ([("other", b"x"), ("groupDetails", b"details")], b"details"),
+        ([("groupDetail", b"x"), ("groupDetails", None)], None),
     ],
 )
-def test_the_topic_id_is_found_among_the_headers(headers, expected) -> None:
+def test_the_topic_id_or_the_group_details_are_found_among_the_headers(headers, expected) -> None:
     builder = RecordsBuilder(0)
     builder.append(0, b"key", b"value", headers)
     latest = LatestRecords({})

@@ -7,7 +7,7 @@ from broker.coordinator.groups.classic.growth_rebalances import CHECK_INTERVAL_M
 from protocol.errors import ErrorCode
 from protocol.messages.consumer_protocol import ConsumerProtocolSubscription as Subscription
 from protocol.versioned import encode_versioned
-from tests.unit.broker.coordinator.groups.bench import DELAY_MS, consumer, now, started
+from tests.unit.broker.coordinator.groups.bench import DELAY_MS, consumer, now, started, subscription
 from tests.unit.broker.coordinator.groups.classic.test_outdated_assignments import ALL, assignment
 
 SESSION_MS = 1_800_000
@@ -63,6 +63,7 @@ async def test_the_rebalance_waits_for_the_commits_of_the_new_partitions():
 @pytest.mark.parametrize("has_moved", [False, True])
 async def test_a_leader_that_knows_its_role_has_time_to_notice(has_moved):
     group = Group(await started(), assignment(t=ALL), has_restarted=False)
+    group.commit(ALL_OF_T)
     if has_moved:
         await group.bench.fail_over()
     group.grow("t", 4)
@@ -72,6 +73,7 @@ async def test_a_leader_that_knows_its_role_has_time_to_notice(has_moved):
 
 async def test_an_assignor_that_leaves_partitions_out_gets_one_rebalance_for_each_growth():
     group = Group(await started(), assignment(t=[0]), has_restarted=False)
+    group.commit(ALL_OF_T)
     group.grow("u", 4)
     assert not group.rebalances_within(2 * LEADER_WAIT_MS)
     for size in (4, 5):
@@ -84,6 +86,7 @@ async def test_an_assignor_that_leaves_partitions_out_gets_one_rebalance_for_eac
 
 async def test_a_subscribed_topic_that_is_created_later_counts_as_new_partitions():
     group = Group(await started(), assignment(t=ALL), consumer("t", "late", "never"))
+    group.commit(ALL_OF_T)
     group.bench.create_topic("late")
     group.bench.coordinator.on_topics_created(group.bench.image.offset)
     assert group.rebalances_within(2 * CHECK_INTERVAL_MS)
@@ -91,6 +94,7 @@ async def test_a_subscribed_topic_that_is_created_later_counts_as_new_partitions
 
 async def test_no_rebalance_while_an_assigned_topic_is_deleted():
     group = Group(await started(), assignment(t=ALL, u=ALL), consumer("t", "u"))
+    group.commit(ALL_OF_T)
     group.bench.delete_topic("u")
     group.grow("t", 4)
     assert not group.rebalances_within(2 * LEADER_WAIT_MS)
@@ -107,12 +111,42 @@ async def test_empty_partitions_get_an_offset_first_and_the_others_have_time_to_
     assert group.rebalances_within(CHECK_INTERVAL_MS + 1)
 
 
-async def test_a_group_that_never_commits_gets_no_offsets():
+@pytest.mark.parametrize("reset", [{}, {("t", 0): -1}])
+async def test_a_group_gets_neither_a_rebalance_nor_offsets_until_it_commits(reset):
     group = Group(await started(), assignment(t=ALL))
+    group.bench.commit(reset, group.member_id, group.generation_id)
     group.bench.empty_partitions[("t", 1)] = 4
     group.grow("t", 4)
-    assert group.rebalances_within(2 * CHECK_INTERVAL_MS)
-    assert group.bench.offsets() == {}
+    assert not group.rebalances_within(2 * LEADER_WAIT_MS)
+    assert group.bench.offsets() == reset
+    group.commit(ALL_OF_T)
+    assert group.rebalances_within(CHECK_INTERVAL_MS + 1)
+
+
+@pytest.mark.parametrize(
+    ("assignors", "assigned", "expected"),
+    [
+        (["cooperative-sticky"], ALL, True),
+        (["cooperative-sticky", "range"], ALL, False),
+        (["range"], [], True),
+    ],
+)
+async def test_a_group_without_commits_is_rebalanced_if_it_loses_no_position(assignors, assigned, expected):
+    group = Group(
+        await started(), assignment(t=assigned), [(name, subscription("t")) for name in assignors], has_restarted=False
+    )
+    await group.bench.fail_over()
+    group.grow("t", 4)
+    assert group.rebalances_within(LEADER_WAIT_MS + CHECK_INTERVAL_MS) is expected
+
+
+@pytest.mark.parametrize(("other", "expected"), [("u", False), ("late", True)])
+async def test_after_a_reload_an_unassigned_topic_is_new_only_if_it_was_missing(other, expected):
+    group = Group(await started(), assignment(t=ALL), consumer("t", other), has_restarted=False)
+    group.commit(ALL_OF_T)
+    group.bench.create_topic("late")
+    await group.bench.fail_over()
+    assert group.rebalances_within(2 * LEADER_WAIT_MS) is expected
 
 
 @pytest.mark.parametrize(("owned", "expected"), [([0, 1, 2], False), ([0, 1], True)])
@@ -129,6 +163,7 @@ async def test_a_reload_between_cooperative_rounds_causes_no_rebalance(owned, ex
 @pytest.mark.parametrize(("assigned", "protocol_type"), [(assignment(t=ALL), "connect"), (b"unreadable", "consumer")])
 async def test_only_readable_groups_of_consumers_are_rebalanced(assigned, protocol_type):
     group = Group(await started(), assigned, protocol_type=protocol_type)
+    group.commit(ALL_OF_T)
     group.grow("t", 4)
     assert not group.rebalances_within(2 * LEADER_WAIT_MS)
     await group.bench.fail_over()

@@ -141,6 +141,9 @@ async def test_a_group_of_classic_members_stays_a_consumer_group_if_it_has_to() 
     assert old.owned == {TopicPartition("t", index) for index in range(3)}
     bench.create_topic("t", 5)
     go_on(bench, [old])
+    assert old.count == 3, "without commits, a rebalance would cost it its positions"
+    assert not bench.commit_error({("t", 0): 1}, old.member_id, old.generation_id)
+    go_on(bench, [old])
     assert old.count == 5
 
 
