@@ -1,4 +1,4 @@
-"""Consumer processes that behave as the stock clients do, with `auto.offset.reset=latest` and automatic commits.
+"""Consumer processes that behave as the stock clients do, with `auto.offset.reset=latest`.
 
 Each call of `poll` takes one step, so the requests of different processes interleave.
 """
@@ -13,6 +13,7 @@ from broker.coordinator.groups.group import ClientInfo
 from protocol.errors import ErrorCode
 from protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from protocol.messages.consumer_protocol import ConsumerProtocolAssignment, ConsumerProtocolSubscription
+from protocol.messages.offset_commit import OffsetCommitRequest
 from protocol.versioned import decode_versioned, encode_versioned
 from tests.unit.broker.coordinator.groups.bench import GROUP, HOST, is_parked, now
 
@@ -35,12 +36,29 @@ class Library(NamedTuple):
     sticky_user_data: bytes | None = None
     no_pattern: str | None = None
     """What its join has in place of a pattern, in the consumer protocol."""
+    commit_epoch: int | None = None
+    """The leader epoch in all its commits, unless it knows the real ones."""
+    needs_all_topics: bool = False
+    """Whether a leader assigns nothing while a subscribed topic is missing."""
+    tries_first_assignor: bool = False
+    """Whether it first joins with only its first assignor, and ignores the response. That request is modelled only
+    where it is rejected: members that are admitted twice can keep each other rebalancing, on any broker."""
+
+    @property
+    def validates_positions(self):
+        return self.commit_epoch is None
+
+    def choose_commit_epoch(self, position):
+        return position.leader_epoch if self.commit_epoch is None else self.commit_epoch
 
 
 JAVA = Library("java", 9, 3, assigns_from_cache=True, is_modern=True)
 LIBRDKAFKA = Library("librdkafka", 5, 3, followers_watch=True, is_modern=True, sticky_user_data=b"own", no_pattern="")
-AIOKAFKA = Library("aiokafka", 5, 0, assigns_from_cache=True)
-KAFKA_GO = Library("kafka-go", 1, 1, watches=False, has_static_members=False)
+AIOKAFKA = Library("aiokafka", 5, 0, assigns_from_cache=True, commit_epoch=-1, tries_first_assignor=True)
+KAFKA_GO = Library("kafka-go", 1, 1, watches=False, has_static_members=False, commit_epoch=-1, needs_all_topics=True)
+KAFKAJS = Library("kafkajs", 5, 0, watches=False, has_static_members=False, commit_epoch=-1)
+SARAMA = Library("sarama", 5, 2, commit_epoch=0, needs_all_topics=True)
+"""It sends epoch 0 in the commits of transactions. They are modelled as ordinary commits."""
 
 
 class Settings(NamedTuple):
@@ -56,6 +74,10 @@ class Settings(NamedTuple):
     session_s: int = 10
     rebalance_s: int = 300
     metadata_age_s: int = 300
+    offsets: str = "commit"
+    """`commit`, `never`, or `elsewhere` for a consumer that stores its positions in a database."""
+    backlog: int = 0
+    """How many records of each partition it leaves unread."""
 
 
 def by_topic(partitions):
@@ -77,6 +99,8 @@ class Consumer:
         self.epoch = -1
         self.positions = {}
         """The owned partitions. A position is None until the committed offset has arrived."""
+        self.topic_ids = {}
+        """The id of each partition's topic when it was assigned."""
         self.has_left = False
         self.may_be_removed = False
         """Whether it was paused, and has not heard from the coordinator since."""
@@ -120,14 +144,19 @@ class Consumer:
         if self.positions.keys() != partitions:
             self.deployment.note_rebalance()
         self.positions = {each: self.positions.get(each) for each in sorted(partitions)}
+        self.topic_ids = {each: self.topic_ids.get(each) or self._find_topic_id(each) for each in partitions}
         self._commit_due_s = self.deployment.now_s + self.interval_s
+
+    def _find_topic_id(self, partition):
+        return self.deployment.records.find_topic_id(partition)
 
     def _consume(self):
         if unknown := [each for each, position in self.positions.items() if position is None]:
             self._send(self.bench.fetch(by_topic(unknown)), self._on_offsets)
         elif self.deployment.now_s >= self._commit_due_s:
             self._commit_due_s = self.deployment.now_s + self.interval_s
-            self.positions = {each: self.deployment.records.read(each) for each in self.positions}
+            read = self.deployment.records.read
+            self.positions = {each: read(each, position, self.settings) for each, position in self.positions.items()}
             self._commit()
 
     def _on_offsets(self, response):
@@ -137,10 +166,27 @@ class Consumer:
                 self.positions[partition] = self.deployment.records.begin(partition, each.committed_offset)
 
     def _commit(self):
-        if offsets := {each: position for each, position in self.positions.items() if position is not None}:
-            instance_id = self.settings.instance_id if self.member_id else None
-            answer = self.bench.commit(offsets, self.member_id, self.epoch, instance_id=instance_id)
-            self.deployment.records.on_commit(offsets, answer)
+        # The request's handler rejects unknown partitions, and adds the topic ids.
+        known = {each: at for each, at in self.positions.items() if at is not None and self._find_topic_id(each)}
+        if not known or self.settings.offsets != "commit":
+            return
+        request = OffsetCommitRequest(
+            group_id=GROUP,
+            generation_id_or_member_epoch=self.epoch,
+            member_id=self.member_id,
+            group_instance_id=self.settings.instance_id if self.member_id else None,
+        )
+        for (name, index), position in known.items():
+            partition = OffsetCommitRequest.OffsetCommitRequestPartition(
+                partition_index=index,
+                committed_offset=position.offset,
+                committed_leader_epoch=self.settings.library.choose_commit_epoch(position),
+            )
+            topic_id = self._find_topic_id((name, index))
+            request.topics.append(
+                OffsetCommitRequest.OffsetCommitRequestTopic(name=name, topic_id=topic_id, partitions=[partition])
+            )
+        self.deployment.records.on_commit(self, known, self.bench.coordinator.commit_offsets(request, 9))
 
 
 class AssigningConsumer(Consumer):
@@ -158,8 +204,10 @@ class ClassicProtocolConsumer(Consumer):
         self._must_join = True
         self._joined = None
         """The JoinGroup response that its next SyncGroup follows."""
-        self._watched = {}
+        self.watched = {}
         """The sizes of the topics for which it rejoins when they change."""
+        self.join_answer = None
+        self._joined_topics = set()
         self._refresh_metadata()
 
     def _refresh_metadata(self):
@@ -178,9 +226,10 @@ class ClassicProtocolConsumer(Consumer):
     def _step(self):
         if self.deployment.now_s >= self._metadata_due_s:
             self._refresh_metadata()
+            self._must_join |= set(self.topics) != self._joined_topics  # Its pattern matches other topics.
         if self._joined is not None:
             self._sync()
-        elif self._must_join or any(self._sizes.get(name, 0) != size for name, size in self._watched.items()):
+        elif self._must_join or any(self._sizes.get(name, 0) != size for name, size in self.watched.items()):
             self._join()
         elif self.deployment.now_s >= self._heartbeat_due_s or self.may_be_removed:
             self._heartbeat()
@@ -197,17 +246,32 @@ class ClassicProtocolConsumer(Consumer):
         ]
         subscription = ConsumerProtocolSubscription(topics=list(self.topics), owned_partitions=owned)
         metadata = encode_versioned(subscription, settings.library.subscription_version)
-        self._must_join, self._watched = False, {}
-        answer = self.bench.join(
+        self._must_join, self.watched, self._joined_topics = False, {}, set(self.topics)
+        first, *others = protocols = [(name, metadata) for name in settings.assignors]
+        if others and settings.library.tries_first_assignor and self.deployment.lacks_assignor(self, first[0]):
+            self._send_join([first], lambda _: self._send_join(protocols, self._on_joined))
+        else:
+            self._send_join(protocols, self._on_joined)
+
+    def _send_join(self, protocols, handle):
+        settings, before = self.settings, self.deployment.find_progress()
+        self.join_answer = self.bench.join(
             self.member_id,
-            protocols=[(name, metadata) for name in settings.assignors],
+            protocols=protocols,
             instance_id=settings.instance_id,
             session_ms=settings.session_s * 1000,
             rebalance_ms=settings.rebalance_s * 1000,
             version=settings.library.join_version,
             client_id=self.name,
         )
-        self._send(answer, self._on_joined)
+        has_started_rebalance = before is not None and self.deployment.find_progress() != before
+
+        def check(response):
+            is_rejected = response.error_code == ErrorCode.INCONSISTENT_GROUP_PROTOCOL
+            assert not (is_rejected and has_started_rebalance), f"a rejected client starts a rebalance: {self.name}"
+            handle(response)
+
+        self._send(self.join_answer, check)
 
     def _on_joined(self, response):
         if response.error_code in (ErrorCode.NONE, ErrorCode.MEMBER_ID_REQUIRED):
@@ -231,11 +295,13 @@ class ClassicProtocolConsumer(Consumer):
                 for each in joined.members
             }
             sizes = {name: self._sizes.get(name, 0) for each in members.values() for name in each.topics}
-            self._watched = sizes if library.watches else {}
+            self.watched = sizes if library.watches else {}
+            if library.needs_all_topics and not all(sizes.values()):
+                sizes = {}
             if not joined.skip_assignment:
                 assignments = assign(joined.protocol_name, members, sizes, library)
         elif library.followers_watch:
-            self._watched = {name: self._sizes.get(name, 0) for name in self.topics}
+            self.watched = {name: self._sizes.get(name, 0) for name in self.topics}
         name = joined.protocol_name if library.join_version >= 7 else None
         instance_id = self.settings.instance_id
         answer = self.bench.sync(self.member_id, self.epoch, assignments, instance_id=instance_id, protocol_name=name)
@@ -309,6 +375,7 @@ class ConsumerProtocolConsumer(Consumer):
         self.member_id, self.epoch = name, 0
         deployment.by_member_id[name] = self
         self._is_full_due = True
+        self._assigned_ids = {}
 
     def stop(self):
         super().stop()
@@ -325,7 +392,6 @@ class ConsumerProtocolConsumer(Consumer):
             return
         settings, fields = self.settings, {}
         if self._is_full_due:
-            topics = self.bench.image.topics.by_name
             no_pattern = settings.library.no_pattern if self.epoch == 0 else ""
             fields = {
                 "subscribed_topic_names": [] if settings.pattern else list(settings.topics),
@@ -333,7 +399,7 @@ class ConsumerProtocolConsumer(Consumer):
                 "server_assignor": settings.server_assignor,
                 "rebalance_timeout_ms": settings.rebalance_s * 1000,
                 "topic_partitions": [
-                    ConsumerGroupHeartbeatRequest.TopicPartitions(topic_id=topics[name].id, partitions=indexes)
+                    ConsumerGroupHeartbeatRequest.TopicPartitions(topic_id=self._assigned_ids[name], partitions=indexes)
                     for name, indexes in by_topic(self.positions).items()
                 ],
             }
@@ -367,7 +433,11 @@ class ConsumerProtocolConsumer(Consumer):
                 (names[each.topic_id], n) for each in response.assignment.topic_partitions for n in each.partitions
             }
             assigned = {each for each in assigned if each[0] in self.topics}
-            self._is_full_due |= assigned != self.positions.keys()  # It acknowledges the change.
+            ids = {names[each.topic_id]: each.topic_id for each in response.assignment.topic_partitions}
+            kept = {each for each in self.positions if each in assigned and ids[each[0]] == self._assigned_ids[each[0]]}
+            self._is_full_due |= not assigned == kept == self.positions.keys()  # It acknowledges the change.
+            self._take(kept)
+            self._assigned_ids = ids
             self._take(assigned)
 
 

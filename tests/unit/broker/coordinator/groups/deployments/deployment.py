@@ -6,14 +6,16 @@ import logging
 import random
 from collections import Counter
 
+from broker.coordinator.groups.classic.classic_group import ClassicGroup
 from broker.coordinator.groups.group_coordinator import GroupCoordinator
 from broker.environment.refusals import PERIOD_S, RefusalTable
 from broker.environment.retention_clock import RetentionClock
 from broker.environment.safeguards import Safeguards
 from protocol.errors import ErrorCode
+from protocol.extensions.log_recovery import Loss
 from tests.support.coordinator_log import SequentialRandom
-from tests.unit.broker.coordinator.groups.bench import GROUP, PARTITION, Bench
-from tests.unit.broker.coordinator.groups.deployments.consumers import CONSUMERS
+from tests.unit.broker.coordinator.groups.bench import GROUP, PARTITION, Bench, is_parked
+from tests.unit.broker.coordinator.groups.deployments.consumers import CONSUMERS, COOPERATIVE
 from tests.unit.broker.coordinator.groups.deployments.records import RETENTION_S, Records
 
 logger = logging.getLogger(__name__)
@@ -36,6 +38,8 @@ class Deployment:
         self.by_member_id = {}
         self.rejections = []
         """The fatal errors that the members deserved, with their slots."""
+        self.highest_epoch = 0
+        """The highest generation or epoch that the group has had."""
         self._by_name = {}
         self._random = random.Random(seed)
         self._ids = SequentialRandom()
@@ -105,11 +109,39 @@ class Deployment:
         before = len(self.list_partitions([topic]))
         self._log(f"{topic} grows from {before} to {before + count} partitions")
         self.records.on_partitions_added(topic, range(before, before + count), topic in self._find_read_topics())
-        self.bench.create_topic(topic, before + count)
+        self.bench.create_topic(topic, before + count, self._find_leader_epoch(topic))
         if before:
             self.bench.coordinator.on_partitions_added()
         else:
             self.bench.coordinator.on_topics_created(self.bench.image.offset)
+
+    def _find_leader_epoch(self, name):
+        topics = self.bench.image.topics
+        topic = topics.by_name.get(name)
+        return topics.first_leader_epoch(name) if topic is None else topic.partitions[0].leader_epoch
+
+    def delete_topic(self, name):
+        if (topic := self.bench.image.topics.by_name.get(name)) is not None:
+            self._log(f"{name} is deleted")
+            self.records.on_topic_deleted(name)
+            self.bench.delete_topic(name)
+            self.bench.losses.by_topic.pop(name, None)
+            self.bench.coordinator.on_topics_deleted([(name, topic.id)])
+
+    def crash(self, down_s=1):
+        """Restarts the cluster, which has lost no record, but cannot prove that."""
+        self._log("the cluster crashes")
+        self.move_coordinator(down_s, is_restart=True)
+        bench, epochs = self.bench, {}
+        bench.losses.latest_ms = bench.time.wall_ms()
+        for name, topic in bench.image.topics.by_name.items():
+            epoch, losses = self._find_leader_epoch(name) + 1, bench.losses.by_topic.setdefault(name, {})
+            bench.create_topic(name, len(topic.partitions), epoch)
+            for index in topic.partitions:
+                end, epochs[name, index] = self.records.end_of((name, index)), epoch
+                loss = Loss(leader_epoch=epoch, end_offset=end, time_ms=bench.losses.latest_ms)
+                losses[index] = (*losses.get(index, ()), loss)
+        self.records.on_crash(epochs)
 
     def move_coordinator(self, down_s=1, *, is_restart=False):
         """Loses the records that are not replicated. A broker that restarts also forgets what it has seen."""
@@ -151,9 +183,22 @@ class Deployment:
                 self.running[slot].poll()
         self._earlier_members = self._list_members()
         self._check_single_owners()
-        bench.time.pass_ms(1000)
+        self._check_joins()
+        self._run_timers()
         self.now_s += 1
         self.records.on_tick(self._find_read_topics(), self._load_at_s is None and not bench.log.is_held)
+
+    def _run_timers(self):
+        """Lets a second pass. If a rebalance begins although no member is removed, the coordinator has forced it."""
+        group, before = self._find_group(), self.find_progress()
+        members = set(group.members) if isinstance(group, ClassicGroup) else None
+        self.bench.time.pass_ms(1000)
+        if members and members == group.members.keys() and before[0] != group.state_name == "PreparingRebalance":
+            self._log(f"the coordinator forces a rebalance: {group.last_rebalance[1]}")
+            if not all(each.settings.assignors == (COOPERATIVE,) for each in self._earlier_members):
+                self.records.on_forced_rebalance(self._earlier_members)
+        if (after := self.find_progress()) is not None:
+            self.highest_epoch = max(self.highest_epoch, after[1])
 
     def _start(self, slot):
         del self._start_at_s[slot]
@@ -205,10 +250,23 @@ class Deployment:
         topics = self.bench.image.topics.by_name
         return {(name, index) for name in names if name in topics for index in topics[name].partitions}
 
+    def _find_group(self):
+        return next((shard.groups.get(GROUP) for shard in self.bench.coordinator.active_shards()), None)
+
+    def find_progress(self):
+        """Returns the group's state, and its generation or epoch."""
+        if (group := self._find_group()) is None:
+            return None
+        return group.state_name, group.generation_id if isinstance(group, ClassicGroup) else group.epoch
+
+    def lacks_assignor(self, consumer, name):
+        """Whether a member other than the consumer and its predecessor does not support the assignor."""
+        others = [each for each in self._list_members() if each.name.split(".")[0] != consumer.name.split(".")[0]]
+        return any(name not in each.settings.assignors for each in others)
+
     def _list_members(self):
         """Returns the processes that the coordinator takes for members."""
-        groups = [shard.groups.get(GROUP) for shard in self.bench.coordinator.active_shards()]
-        members = [member for group in groups if group is not None for member in group.members.values()]
+        members = () if (group := self._find_group()) is None else group.members.values()
         return [self.by_member_id.get(each.member_id) or self._by_name[each.client_id] for each in members]
 
     def _list_subscribers(self):
@@ -219,12 +277,32 @@ class Deployment:
         return {topic for each in readers for topic in each.topics if any(name == topic for name, _ in each.positions)}
 
     def _check_single_owners(self):
-        owned = [each for member in self._list_subscribers() if not member.may_be_removed for each in member.positions]
+        members = [each for each in self._list_subscribers() if not each.may_be_removed]
+        owned = [(each, member.topic_ids[each]) for member in members for each in member.positions]
+        owned = [each for each, topic_id in owned if topic_id and topic_id == self.records.find_topic_id(each)]
         assert len(owned) == len(set(owned)), f"a partition has two owners: {sorted(owned)}"
+
+    def _check_joins(self):
+        """A JoinGroup may wait only for the log, or as a member's part in a rebalance."""
+        for each in () if self.bench.log.is_held else self.running.values():
+            if each.settings.protocol == "classic" and is_parked(each.join_answer):
+                assert each in self._earlier_members, f"a join waits for another join: {each.name}"
 
     def _find_wrong_owners(self):
         """Returns the number of owners of each subscribed partition that has not exactly one."""
         members = self._list_subscribers()
         owners = Counter(partition for each in members for partition in each.positions if partition[0] in each.topics)
-        subscribed = self.list_partitions({topic for each in members for topic in each.topics})
-        return {partition: owners[partition] for partition in sorted(subscribed) if owners[partition] != 1}
+        topics = {topic for each in members for topic in each.topics}
+        allowed = (0, 1) if self._may_lack_owners(members, topics) else (1,)
+        return {each: owners[each] for each in sorted(self.list_partitions(topics)) if owners[each] not in allowed}
+
+    def _may_lack_owners(self, members, topics):
+        """Whether the leader assigns nothing, or misses new partitions in a group that a rebalance would harm."""
+        if not members or not isinstance(self._find_group(), ClassicGroup):
+            return False
+        settings = members[0].settings
+        if settings.library.needs_all_topics and not topics <= self.bench.image.topics.by_name.keys():
+            return True
+        is_watched = any(topics <= each.watched.keys() for each in members)
+        is_eager = any(each.settings.assignors != (COOPERATIVE,) for each in members)
+        return settings.offsets != "commit" and is_eager and not is_watched and any(each.positions for each in members)

@@ -9,7 +9,9 @@ from tests.unit.broker.coordinator.groups.deployments.consumers import (
     COOPERATIVE,
     JAVA,
     KAFKA_GO,
+    KAFKAJS,
     LIBRDKAFKA,
+    SARAMA,
     Settings,
 )
 from tests.unit.broker.coordinator.groups.deployments.deployment import Deployment
@@ -164,14 +166,14 @@ async def test_a_member_with_the_second_assignor_joins_after_a_reload(has_upgrad
     assert has_upgraded or deployment.bench.group().generation_id == 2
 
 
-async def test_a_newcomer_without_a_common_assignor_is_rejected_after_one_rebalance():
+async def test_a_newcomer_without_a_common_assignor_is_rejected_without_a_rebalance():
     deployment = await deploy()
     deployment.move_coordinator()
     await deployment.run(5)
     deployment.deploy(2, Settings(assignors=(COOPERATIVE,)))
     await deployment.run(200)
     assert set(deployment.rejections) == {(2, ErrorCode.INCONSISTENT_GROUP_PROTOCOL)}
-    assert deployment.bench.group().generation_id == 2
+    assert deployment.bench.group().generation_id == 1
 
 
 # ---- protocols
@@ -217,3 +219,79 @@ async def test_offsets_outlive_a_move_to_assign():
     deployment.remove(1)
     await deployment.run(60)
     assert len(deployment.bench.offsets()) == 3
+
+
+# ---- the coordinator's own actions
+
+
+async def test_two_static_members_that_restart_at_once_after_a_reload_do_not_stop_the_third():
+    deployment = await deploy(3, is_static=True, library=LIBRDKAFKA, assignors=("range", "roundrobin"), session_s=45)
+    deployment.move_coordinator()
+    await deployment.run(5)
+    for slot in (0, 1):
+        deployment.restart(slot, assignors=("roundrobin",))
+    await deployment.run(20)
+    assert (count_owned(deployment), deployment.rejections) == (3, [])
+
+
+@pytest.mark.parametrize("offsets", ["never", "elsewhere"])
+@pytest.mark.parametrize("library", [AIOKAFKA, KAFKA_GO, KAFKAJS], ids=lambda each: each.name)
+async def test_a_group_without_commits_keeps_its_backlog_when_its_topic_grows(library, offsets):
+    deployment = await deploy(1, is_static=library.has_static_members, library=library, offsets=offsets, backlog=20)
+    await restart_in_turn(deployment)
+    await deployment.settle()
+    before = deployment.find_progress()
+    deployment.add_partitions("t")
+    await deployment.run(LEADER_WAIT_MS // 1000 + 20)
+    assert deployment.find_progress() == before
+
+
+async def test_a_group_without_commits_keeps_its_backlog_when_another_topic_is_recreated():
+    deployment = await deploy(1, library=KAFKAJS, topics=("t", "u"), offsets="never", backlog=20)
+    deployment.delete_topic("u")
+    deployment.add_partitions("u", 3)
+    await deployment.settle()
+    assert deployment.bench.group().generation_id == 1
+
+
+@pytest.mark.parametrize("has_moved", [False, True])
+async def test_a_group_that_reads_nothing_yet_gets_the_topic_that_it_waits_for(has_moved):
+    deployment = await deploy(library=KAFKA_GO, topics=("t", "new"), offsets="never")
+    deployment.add_partitions("new")
+    if has_moved:
+        deployment.move_coordinator()
+    await deployment.settle()
+    assert count_owned(deployment) == 5
+
+
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+@pytest.mark.parametrize("second", range(5))
+async def test_a_consumer_that_finds_the_start_of_a_recreated_topic_repeats_no_record(protocol, second):
+    deployment = await deploy(1, library=LIBRDKAFKA, protocol=protocol)
+    deployment.delete_topic("t")
+    await deployment.run(second)
+    deployment.add_partitions("t", 3)
+    await deployment.settle()
+
+
+@pytest.mark.parametrize("has_moved", [False, True])
+async def test_a_recreated_topic_with_fewer_partitions_gets_owners_when_it_grows(has_moved):
+    deployment = await deploy(library=KAFKA_GO)
+    deployment.delete_topic("t")
+    if has_moved:
+        deployment.move_coordinator()
+        await deployment.run(5)
+    deployment.add_partitions("t", 1)
+    await deployment.settle()
+    deployment.add_partitions("t")
+    await deployment.settle()
+    assert count_owned(deployment) == 3
+
+
+async def test_a_job_that_starts_after_a_crash_and_commits_epoch_0_repeats_no_record():
+    deployment = await deploy(1, library=SARAMA)
+    settings = deployment.settings[0]
+    deployment.remove(0)
+    deployment.crash()
+    deployment.deploy(0, settings, down_s=5)
+    await deployment.settle()

@@ -1,8 +1,9 @@
 """A team can change its consumers in any order while they run.
 
 Each seed deploys an application and makes overlapping changes to it, its topics and its coordinator. No record may be
-skipped, no offset may expire early, and no compatible member may be rejected or removed. Once the changes stop, every
-subscribed partition must get exactly one owner, and the group must stop rebalancing.
+skipped or repeated below a commit, no offset may expire early, and no compatible member may be rejected or removed. No
+join may wait for another, and a rejected client may start no rebalance. Once the changes stop, every subscribed
+partition must get exactly one owner, and the group must stop rebalancing. The checks name their exceptions.
 
 `pytest -m long` runs 1,000 seeds. A failure prints the changes that led to it.
 """
@@ -18,12 +19,16 @@ from tests.unit.broker.coordinator.groups.deployments.consumers import (
     COOPERATIVE,
     JAVA,
     KAFKA_GO,
+    KAFKAJS,
     LIBRDKAFKA,
+    SARAMA,
     Settings,
 )
 from tests.unit.broker.coordinator.groups.deployments.deployment import Deployment
 
 SLOTS = range(4)
+STRANGER = 9
+"""The slot of another application with the same group id, and an assignor of its own."""
 TOPICS = [("t",), ("t", "u"), ("u",), ("t", "new")]
 """The topic `new` does not exist at first."""
 EAGER = [("range",), ("roundrobin",), ("range", "roundrobin"), ("roundrobin", "range")]
@@ -39,7 +44,7 @@ class Team:
         self.random = random.Random(seed)
         self.deployment = Deployment(seed)
         self.plan = defaultdict(list)
-        library = self.random.choice([JAVA, JAVA, JAVA, JAVA, LIBRDKAFKA, LIBRDKAFKA, AIOKAFKA, KAFKA_GO])
+        library = self.random.choice([*4 * [JAVA], *2 * [LIBRDKAFKA], AIOKAFKA, KAFKA_GO, KAFKAJS, SARAMA])
         modern = ["consumer"] * 3 if library.is_modern else []
         self.values = {
             "protocol": ["classic", *modern, *self.random.choice([[], [], ["assign"] * 2])],
@@ -51,9 +56,13 @@ class Team:
             "session_s": [10, 10, 45, 120],
             "rebalance_s": [60, 300],
             "metadata_age_s": [5, 300],
+            "backlog": [0, 20],
         }
         first = Settings(library, **{name: self.random.choice(each) for name, each in self.values.items()})
-        self.first = first._replace(protocol=self.random.choice(["classic", "classic", *modern[:1]]))
+        self.first = first._replace(
+            protocol=self.random.choice(["classic", "classic", *modern[:1]]),
+            offsets=self.random.choice([*5 * ["commit"], "never", "never", "elsewhere"]),
+        )
         kinds = ["protocol", "protocol", "assignors", "assignors", "pattern", "session_s"] * 2 + list(self.values)
         self.changing = self.random.sample(kinds, self.random.randint(1, 3))
         self.pauses_s = self.random.choice([[0, 1, 1, 2, 3], [1, 3, 5, 10], [1, 10, 30, 100]])
@@ -73,14 +82,28 @@ class Team:
         down_s = self.random.choice([0, 0, *self.pauses_s])
         self.deployment.deploy(slot, settings, down_s=down_s, is_killed=self.random.random() < 0.1)
 
+    def plan_recreation(self, at_s):
+        for topic in self.random.choice([["t"], ["t"], ["u"], ["t", "u"]]):
+            self.plan[at_s].append(partial(self.deployment.delete_topic, topic))
+            gap_s, size = self.random.choice([0, *self.pauses_s]), self.random.choice([1, 3, 4])
+            self.plan[at_s + gap_s].append(partial(self.deployment.add_partitions, topic, size))
+
+    def plan_stranger(self, at_s):
+        settings = self.first._replace(protocol="classic", assignors=("other",), instance_id=None)
+        self.plan[at_s].append(partial(self.deployment.deploy, STRANGER, settings))
+        self.plan[at_s + 30].append(partial(self.deployment.remove, STRANGER))
+
     def plan_step(self, at_s):
         choice, deployment = self.random.choice, self.deployment
         slot = choice([0, 1, *SLOTS])
         change = self.choose_change(slot)
-        if self.random.random() < 0.25:  # A rolling restart.
-            gap_s = choice(self.pauses_s)
+        if self.random.random() < 0.25:  # A rolling restart, of one or more consumers at a time.
+            gap_s, at_once = choice(self.pauses_s), choice([1, 1, 2, 4])
             for each in SLOTS:
-                self.plan[at_s + each * gap_s].append(partial(self.release, each, change))
+                self.plan[at_s + each // at_once * gap_s].append(partial(self.release, each, change))
+            return
+        if self.random.random() < 0.2:
+            choice([self.plan_recreation, self.plan_recreation, self.plan_stranger])(at_s)
             return
         steps = [
             partial(self.release, slot, change),
@@ -94,6 +117,7 @@ class Team:
             partial(deployment.add_partitions, choice(["t", "u", "new"])),
             partial(deployment.move_coordinator, choice([0, 1, 5])),
             partial(deployment.move_coordinator, choice([1, 5]), is_restart=True),
+            partial(deployment.crash, choice([1, 5])),
             partial(deployment.delay_replication, choice([1, 3])),
         ]
         self.plan[at_s].append(choice(steps))
