@@ -139,6 +139,15 @@ def test_the_index_links_to_every_page() -> None:
     assert PAGES.keys() - linked == {"README"}
 
 
+def test_the_manual_is_complete_without_the_repository() -> None:
+    """The package for servers installs the manual alone. Two pages say what else the repository has."""
+    link = re.compile(r"\]\((\.\./)+(tests|bench|broker|protocol|storage)/")
+    assert {name for name, page in PAGES.items() if link.search(page.read_text())} == {
+        "README",
+        "reference/performance",
+    }
+
+
 def test_the_page_on_installing_names_extras_that_exist() -> None:
     extras = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["optional-dependencies"]
     named = set(re.findall(r"^\| `(\w+)` \|", (ROOT / "docs/start/install.md").read_text(), re.MULTILINE))

@@ -269,15 +269,6 @@ DIFFERENCES: tuple[Difference, ...] = (
     ),
     Difference(
         "JoinGroup",
-        "^$",
-        "^$",
-        "A static consumer that returns with other topics, or finds a partition without an owner, causes a "
-        "[rebalance](../start/compatibility.md#static-members).",
-        "Apache Kafka gives it its old assignment, and no member reads the new topic or partition (KAFKA-12759).",
-        unshown="tests/features/clients/test_static_members.py shows it with a real client",
-    ),
-    Difference(
-        "JoinGroup",
         "a_static_member_with_other_metadata",
         "",
         "A returning static member's settings replace all earlier ones. Its earlier assignors cause no conflict, its "
@@ -301,15 +292,6 @@ DIFFERENCES: tuple[Difference, ...] = (
         unshown=SHOWN_BY_DEPLOYMENTS,
     ),
     Difference(
-        "Heartbeat",
-        "^$",
-        "^$",
-        "A group that commits [rebalances once](../start/compatibility.md#static-members) if its leader does not "
-        "assign new partitions.",
-        "In Apache Kafka they stay unread if no member knows that it is the leader (KAFKA-13435).",
-        unshown=SHOWN_BY_DEPLOYMENTS,
-    ),
-    Difference(
         "SyncGroup",
         "^$",
         "^$",
@@ -324,14 +306,6 @@ DIFFERENCES: tuple[Difference, ...] = (
         "^$",
         "A join without a pattern, assignor or rack removes the member's earlier one.",
         "In Apache Kafka, a returning static member keeps the partitions of its old pattern, and nobody reads them.",
-        unshown=SHOWN_BY_DEPLOYMENTS,
-    ),
-    Difference(
-        "ConsumerGroupHeartbeat",
-        "^$",
-        "^$",
-        "An upgrade to the consumer protocol computes a new assignment if the classic one is incomplete.",
-        "In Apache Kafka, recently added partitions stay unread if the members are static.",
         unshown=SHOWN_BY_DEPLOYMENTS,
     ),
     Difference(
@@ -559,15 +533,6 @@ DIFFERENCES: tuple[Difference, ...] = (
         "Apache Kafka returns GROUP_ID_NOT_FOUND, which is fatal for clients.",
         kafka=is_(69),
         here=is_(25),
-    ),
-    Difference(
-        "OffsetFetch",
-        "^$",
-        "^$",
-        "When a topic grows, a group that subscribes to it and has committed in it gets a commit at offset 0 in each "
-        "new partition. `barnabas.new.partitions.commit.enable=false` turns that off.",
-        "With Apache Kafka, `auto.offset.reset=latest` skips all records until the group finds the partition.",
-        unshown="no case adds partitions under a running group; tests/features/clients/test_added_partitions.py does",
     ),
     Difference(
         "StreamsGroupHeartbeat",
