@@ -114,14 +114,15 @@ def main() -> int:
     for spec in specs:
         for advertised in spec.advertised:
             override_for_process(Address(*advertised), parse_addresses(spec.client["bootstrap.servers"])[0])
-        sockets = [socket.socket(fileno=each) for each in spec.descriptors]
+        bound, *more = [socket.socket(fileno=each) for each in spec.descriptors]
         if spec.name == CONSOLE:
             service = LazyService(partial(_console, spec, registry))
-            listeners += [Listener(each, service) for each in sockets]
+            listener = Listener(bound, service)
         else:
             on_health_check = _report_health if spec is registry else None
-            service = LazyService(partial(_api, spec, registry, sockets[0].getsockname()[:2]), on_health_check)
-            listeners += [listening_with(each, service, spec.scheme, spec.properties) for each in sockets]
+            service = LazyService(partial(_api, spec, registry, bound.getsockname()[:2]), on_health_check)
+            listener = listening_with(bound, service, spec.scheme, spec.properties)
+        listeners.append(listener._replace(more_sockets=more))
         services.append(service)
 
     def until() -> None:
