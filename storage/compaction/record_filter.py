@@ -148,7 +148,7 @@ class RecordFilter:
         kept, without_key, new_batch = self._keys.filter_records(
             batch, batch.payload(self._job.max_decompressed_bytes), self._rules
         )
-        if not kept and must_keep_record and batch.has_delete_horizon:
+        if not kept and must_keep_record:
             kept, without_key = batch.records_count, 0  # An earlier pass has removed the record at its last offset.
         self._stats.records_written += kept
         self._stats.invalid_records += without_key

@@ -303,6 +303,8 @@ UNOBSERVABLE = {
     "SegmentDeleter._abandoned: not self._is_abandoned(key, replica) -> False": "It is checked again after the wait.",
     "RemoteParts._apply: replica.state.is_leader -> True": _CHECKED_AGAIN,
     "RemoteParts._apply: part.start_offset > log.log_start_offset -> True": _CHECKED_AGAIN,
+    "read_records: True -> True": "It is the condition of an endless loop.",
+    "SegmentReader._skip_empty_batches: batch.end - batch.position == HEADER_BYTES -> True": _SHORTCUT,
     "SegmentReader._search_start: not position -> False": _SHORTCUT,
     "is_undelivered_vote: not isinstance(response, VoteResponse) -> False": "None names no partition either.",
     "find_oldest: header.is_full -> False": "A full point is its own base.",

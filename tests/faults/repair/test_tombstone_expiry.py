@@ -25,8 +25,14 @@ def list_holders(cluster):
     return [each for each in cluster.nodes if b"customer" in cluster.folder(each).content()]
 
 
+def watch_passes(caplog):
+    caplog.clear()
+    caplog.set_level(logging.INFO, "broker.replication.compaction")
+
+
 def list_passes(caplog):
-    return [each for each in caplog.messages if each.startswith("events-0: compacted up to")]
+    """Returns the messages about finished and failed passes."""
+    return [each for each in caplog.messages if each.startswith(("events-0: compacted", "events-0 cannot be"))]
 
 
 @pytest.mark.parametrize("event", [None, "restart", "older release"])
@@ -39,8 +45,7 @@ async def test_one_pass_removes_it_at_its_horizon(cluster, caplog, event):
         assert cluster.log(1).tombstones_due_ms
     elif event:
         cluster.log(1).tombstones_due_ms = None
-    caplog.clear()
-    caplog.set_level(logging.INFO, "broker.replication.compaction")
+    watch_passes(caplog)
     await asyncio.sleep(10)
     assert list_holders(cluster) == [1]
     await asyncio.sleep(3 * RETENTION_S)
@@ -56,11 +61,12 @@ async def test_it_also_goes_without_any_retention(cluster):
 
 
 @on_cluster()
-async def test_it_waits_for_a_replica_that_is_out_of_sync(cluster):
+async def test_it_waits_for_a_replica_that_is_out_of_sync(cluster, caplog):
     await delete_customer(cluster, b"other")
     await cluster.stop(cluster.nodes[3])
+    watch_passes(caplog)
     await asyncio.sleep(2 * RETENTION_S)
-    assert list_holders(cluster) == [1, 2, 3]
+    assert list_holders(cluster) == [1, 2, 3] and not list_passes(caplog)
     await cluster.boot(3)
     await cluster.until(lambda: not list_holders(cluster), 20)
 
@@ -78,13 +84,22 @@ async def test_the_last_record_stays_until_another_follows(cluster):
 async def test_without_a_deadline_it_waits_for_new_records(cluster, caplog):
     await delete_customer(cluster, b"other")
     await cluster.set({"max.compaction.lag.ms": UNLIMITED})
-    caplog.clear()
-    caplog.set_level(logging.INFO, "broker.replication.compaction")
+    watch_passes(caplog)
     await asyncio.sleep(3 * RETENTION_S)
     assert list_holders(cluster) == [1] and not list_passes(caplog)
     for _ in range(3):
         assert not await cluster.put(b"other", b"1" * 1500)
     await cluster.until(lambda: not list_holders(cluster), 20)
+
+
+@on_cluster(1)
+async def test_a_half_compacted_segment_waits_for_an_ordinary_pass(cluster, caplog):
+    await delete_customer(cluster, b"other")
+    await cluster.set({"max.compaction.lag.ms": 3_600_000, "min.cleanable.dirty.ratio": 1})
+    cluster.log(1).first_dirty_offset = 2
+    watch_passes(caplog)
+    await asyncio.sleep(3 * RETENTION_S)
+    assert list_holders(cluster) == [1] and not list_passes(caplog)
 
 
 @on_cluster(1)
@@ -96,8 +111,7 @@ async def test_the_extra_pass_cleans_no_new_records_and_leaves_no_empty_batch(cl
     await cluster.set({"max.compaction.lag.ms": 20 * RETENTION_S * 1000, "min.cleanable.dirty.ratio": 0.9})
     for key, value in [(b"new", None), (b"newest", b"1" * 1500)]:
         assert not await cluster.put(key, value)
-    caplog.clear()
-    caplog.set_level(logging.INFO, "broker.replication.compaction")
+    watch_passes(caplog)
     await asyncio.sleep(10 * RETENTION_S)
     assert len(list_passes(caplog)) == 1 and cluster.log(1).first_dirty_offset == 3
     batches = [[each.key for each in batch.records()] for batch in iter_batches(cluster.folder(1).content())]

@@ -2,7 +2,8 @@
 
 import pytest
 
-from protocol.records.batch import HEADER_BYTES
+from protocol.records.batch import ATTRIBUTES_POSITION, HEADER_BYTES, MAGIC_POSITION
+from protocol.records.crc import crc32c
 from storage.damage.holes import Defect, Evidence, HoleError
 from storage.empty_batches import STEP_BYTES, STEPS_WITHOUT_WAIT, has_no_records, read_records
 from storage.log_config import LogConfig
@@ -95,7 +96,7 @@ def test_an_empty_batch_with_a_wrong_checksum_is_not_skipped(number):
 
 
 @pytest.mark.parametrize("rest", [[LAST], [ROLL, LAST]])
-@pytest.mark.parametrize(("bit", "count"), [(3, 1), (2, 2)], ids=["higher", "lower"])
+@pytest.mark.parametrize(("bit", "count"), [(1, 1), (3, 1), (2, 2)], ids=["higher", "much higher", "lower"])
 def test_a_wrong_base_offset_makes_no_reader_skip_records(rest, bit, count):
     empty = [empty_batch(5, 10)] if count == 1 else [empty_batch(5, 6), empty_batch(6, 7)]
     log = log_of(FIRST, *empty, *rest)
@@ -110,6 +111,14 @@ def test_only_a_whole_empty_batch_has_no_records():
     with_count = data_batch(0, 1)
     assert len(old) == HEADER_BYTES and has_no_records(empty_batch(0, 1))
     assert not any(map(has_no_records, [b"", old, with_count[:HEADER_BYTES], empty_batch(0, 1)[:-1]]))
+
+
+@pytest.mark.parametrize("position", [11, MAGIC_POSITION, HEADER_BYTES - 1], ids=["length", "magic", "count"])
+def test_a_valid_checksum_is_not_enough(position):
+    data = bytearray(empty_batch(0, 1))
+    data[position] ^= 2
+    data[MAGIC_POSITION + 1 : ATTRIBUTES_POSITION] = crc32c(data[ATTRIBUTES_POSITION:]).to_bytes(4)
+    assert not has_no_records(data)
 
 
 @pytest.mark.parametrize("rest", [b"", LAST], ids=["alone", "with others"])

@@ -151,18 +151,20 @@ def test_a_segment_with_a_lost_end_is_compacted_but_never_merged(surviving):
         assert contents(log) == [(0, "a", "1"), (10 + number, "b", str(number))]
 
 
-@pytest.mark.parametrize("last", ["tombstone", "marker", "tombstone before a record without a key"])
-def test_a_pass_that_keeps_the_last_record_leaves_no_empty_batch_at_its_end(last):
+@pytest.mark.parametrize("keeps_last_record", [True, False])
+@pytest.mark.parametrize("last", [[], [("a", None)], [("a", None), ("b", None)], [("a", None), (None, "no key")]])
+def test_a_pass_that_keeps_the_last_record_leaves_no_empty_batch_at_its_end(last, keeps_last_record):
     log = new_log(CONFIG)
     write(log, ("gone", None))
-    if last == "marker":
-        append_marker(log, 7, commit=True)
+    if last:
+        write(log, *last)
     else:
-        write(log, ("last", None), *([] if last == "tombstone" else [(None, "value")]))
+        append_marker(log, 7, commit=True)
     log = compacted(log)
-    again = {"first_dirty_offset": log.log_end_offset, "now_ms": NOW + 2 * DAY, "keeps_last_record": True}
-    log = compacted(log, **again)
-    assert [(each.next_offset, each.records_count) for each in stored(log)] == [(log.log_end_offset, 1)]
+    end_offset = log.update_high_watermark(FAR)
+    job = job_of(log, first_dirty_offset=end_offset, now_ms=NOW + 2 * DAY, keeps_last_record=keeps_last_record)
+    assert run(log, job).stats.records_written == keeps_last_record
+    assert [(each.next_offset, each.records_count) for each in stored(log)] == [(end_offset, int(keeps_last_record))]
 
 
 @pytest.mark.parametrize(("retention_ms", "horizon_ms"), [(DAY, NOW + 4 * DAY), (2**63 - 1, 2**63 - 1)])
