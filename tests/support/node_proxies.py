@@ -78,8 +78,13 @@ class Trap:
             raise ConnectionAbortedError
 
 
+Observer = Callable[[Frame, bytes], None]
+
+
 class NodeProxies:
-    def __init__(self) -> None:
+    def __init__(self, new_observer: Callable[[], Observer] = lambda: lambda frame, body: None) -> None:
+        """Each connection gets an observer, which is called with all its frames on the proxies' thread."""
+        self.new_observer = new_observer
         self.loop = asyncio.new_event_loop()
         self.traps: list[Trap] = []
         self.links: set[_Link] = set()
@@ -188,6 +193,7 @@ class _Link:
     def __init__(self, proxies: NodeProxies, target: int) -> None:
         self._proxies = proxies
         self._target = target
+        self._observe = proxies.new_observer()
         self.asked: dict[int, tuple[int, str]] = {}
 
     def request(self, body: bytes) -> Frame:
@@ -207,7 +213,9 @@ class _Link:
             while True:
                 size = await reader.readexactly(_SIZE.size)
                 body = await reader.readexactly(_SIZE.unpack(size)[0])
-                await self._proxies.passing(read(body))
+                frame = read(body)
+                self._observe(frame, body)
+                await self._proxies.passing(frame)
                 writer.write(size + body)
                 await writer.drain()
         except (OSError, asyncio.IncompleteReadError):

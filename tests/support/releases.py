@@ -51,3 +51,13 @@ def build_checkout(commit):
             needs_tool(built.returncode == 0, "a C compiler and Python's headers")
             (folder / "done").touch()
     return checkout
+
+
+def choose_current_checkout():
+    """Returns the checkout to test: this one, unless the variable NODE_CHECKOUT names another."""
+    return Path(os.environ.get("NODE_CHECKOUT", ROOT))
+
+
+def choose_previous_checkout():
+    """Returns the checkout to compare with: the previous release, unless the variable PREVIOUS_COMMIT names another."""
+    return build_checkout(os.environ.get("PREVIOUS_COMMIT", PREVIOUS_RELEASE))

@@ -21,15 +21,16 @@ GO_FLAGS = ("-buildvcs=false", "-gcflags=all=-N -l -dwarf=false")
 
 class Library(NamedTuple):
     name: str
-    build_command: Callable[[str, bool], list[str]]
+    build_command: Callable[[str, str], list[str]]
     acks_all: bool
     """Whether its producer waits for all replicas by default. Otherwise any change of leader may lose records."""
     starts_at_end: bool
     """Whether its consumer by default ignores the existing records of a partition for which it has no offset."""
 
-    def command(self, *, is_workload=False):
-        """Returns the command of its application with default settings, or of the workload of `comparison/`."""
-        return self.build_command(self.name, is_workload)
+    def command(self, program="application"):
+        """Returns the command of its `application` with default settings, its `workload` for `comparison/`, or its
+        `reader` for `aged/`."""
+        return self.build_command(self.name, program)
 
 
 def _build(name, *line):
@@ -50,25 +51,25 @@ def _build(name, *line):
     return folder
 
 
-def _java(_, is_workload):
-    return java_command("JavaWorkload" if is_workload else "JavaApplication", first=[logger_jar()])
+def _java(_, program):
+    return java_command(f"Java{program.title()}", first=[logger_jar()])
 
 
-def _python(name, is_workload):
-    return [sys.executable, str(PROGRAMS / ("python_workload.py" if is_workload else "python_application.py")), name]
+def _python(name, program):
+    return [sys.executable, str(PROGRAMS / f"python_{program}.py"), name]
 
 
-def _go(name, is_workload):
+def _go(name, program):
     folder = _build("go", "go", "build", *GO_FLAGS, "-o", "main")
-    return [str(folder / "main"), *(["workload"] if is_workload else []), name]
+    return [str(folder / "main"), *([] if program == "application" else [program]), name]
 
 
 def kafkajs_folder():
     return _build("kafkajs", "npm", "ci", "--ignore-scripts", "--no-audit")
 
 
-def _node(_, is_workload):
-    return ["node", str(kafkajs_folder() / ("workload.js" if is_workload else "main.js"))]
+def _node(_, program):
+    return ["node", str(kafkajs_folder() / ("main.js" if program == "application" else f"{program}.js"))]
 
 
 LIBRARIES = (

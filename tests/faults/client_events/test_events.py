@@ -1,9 +1,7 @@
 """No client fares worse on Barnabas than kafka.md records for Apache Kafka."""
 
-import os
 from collections import Counter, defaultdict
 from contextlib import closing
-from pathlib import Path
 
 import pytest
 
@@ -11,7 +9,7 @@ from tests.faults.client_events.deployment import Deployment
 from tests.faults.client_events.outcomes import CONTINUES, is_too_frequent, is_worse
 from tests.faults.client_events.scenarios import REPAIR, SCENARIOS
 from tests.faults.client_events.table import NAMES, read_table
-from tests.support.launcher import ROOT
+from tests.support.releases import choose_current_checkout
 
 pytestmark = [pytest.mark.extended, pytest.mark.timeout(2400)]
 
@@ -62,7 +60,7 @@ def check_event(deployment, event, auto_creation):
 
 @pytest.mark.parametrize(("name", "auto_creation"), CASES)
 def test_no_client_fares_worse_than_on_kafka(tmp_path, name, auto_creation):
-    checkout = Path(os.environ.get("NODE_CHECKOUT", ROOT))
+    checkout = choose_current_checkout()
     varying = defaultdict(Counter)
     for run in range(RUNS):
         deployment = Deployment(tmp_path / str(run), auto_creates=auto_creation == "on", checkout=checkout)

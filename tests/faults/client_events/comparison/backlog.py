@@ -3,18 +3,11 @@
 import time
 
 from client.topics import NewTopic, create_topic
-from protocol.errors import ErrorCode
-from protocol.messages.add_partitions_to_txn import AddPartitionsToTxnRequest, AddPartitionsToTxnResponse
-from protocol.messages.end_txn import EndTxnRequest, EndTxnResponse
-from protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
-from protocol.messages.produce import ProduceRequest, ProduceResponse
-from protocol.records.builder import build_batch
-from protocol.records.record import Record
 from tests.faults.client_events.comparison.outcomes import ABORTED
 from tests.faults.client_events.comparison.workload import PARTITIONS
+from tests.faults.client_events.raw_producer import RawProducer
 from tests.support.compacted_logs import is_clean
-from tests.support.waiting import poll, wait_until
-from tests.support.wire import ask
+from tests.support.waiting import wait_until
 
 RECORD_BYTES = 10_000
 BACKLOG_RECORDS = 2400
@@ -26,23 +19,6 @@ TRANSACTIONS = 4
 SEGMENT_MS = 1_200_000
 """Segments roll by the timestamps of their records, so nothing waits for this time."""
 COMPACTED = {"cleanup.policy": "compact", "segment.ms": str(SEGMENT_MS), "min.cleanable.dirty.ratio": "0"}
-RETRIED = (
-    ErrorCode.NOT_LEADER_OR_FOLLOWER,
-    ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
-    ErrorCode.COORDINATOR_NOT_AVAILABLE,
-    ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
-    ErrorCode.NOT_COORDINATOR,
-    ErrorCode.CONCURRENT_TRANSACTIONS,
-)
-
-
-def _ask_until_accepted(node, request, version, response_type, find_error=lambda response: response.error_code):
-    def attempt():
-        return ask(node.bootstrap, request, version, response_type)
-
-    response = poll(attempt, lambda each: find_error(each) not in RETRIED, f"a {type(request).__name__}", pause_s=0.05)
-    assert not find_error(response), response
-    return response
 
 
 class Backlog:
@@ -52,9 +28,7 @@ class Backlog:
         self._cell, self._leader, self._coordinator = cell, leader, coordinator
         self._now_ms = int(time.time() * 1000)
         self._count = 0
-        self._transactional_id = None
-        self._producer = None
-        self._sequences = {}
+        self._producer = RawProducer(leader, coordinator, cell.name)
 
     def create(self, client):
         cell = self._cell
@@ -79,39 +53,19 @@ class Backlog:
     def _write_empty_and_large_batch(self):
         """The cleaner keeps the last batch of an idempotent producer, even without its records."""
         records = self._build_records(LARGE_BATCH_RECORDS)
-        self._start_producer()
-        self._write(0, records[:1])
-        self._producer = None
+        RawProducer(self._leader, self._coordinator, self._cell.name).init().write(0, records[:1], self._now_ms)
         self._write(0, records)
 
     def _write_transactions(self, count):
-        self._transactional_id = name = self._cell.name
-        self._start_producer()
-        producer_id, epoch = self._producer.producer_id, self._producer.producer_epoch
-        topic = AddPartitionsToTxnRequest.AddPartitionsToTxnTopic(name=name, partitions=[*range(PARTITIONS)])
-        begin = AddPartitionsToTxnRequest(
-            v3_and_below_transactional_id=name,
-            v3_and_below_producer_id=producer_id,
-            v3_and_below_producer_epoch=epoch,
-            v3_and_below_topics=[topic],
-        )
-
-        def find_error(response):
-            return response.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code
-
+        plain, name = self._producer, self._cell.name
+        self._producer = RawProducer(self._leader, self._coordinator, name, transactional_id=name).init()
         for number in range(TRANSACTIONS):
             is_committed = number != 1
-            _ask_until_accepted(self._coordinator, begin, 3, AddPartitionsToTxnResponse, find_error)
+            self._producer.begin_transaction(range(PARTITIONS))
             self._fill(count // TRANSACTIONS, "backlog" if is_committed else ABORTED)
-            end = EndTxnRequest(
-                transactional_id=name, producer_id=producer_id, producer_epoch=epoch, committed=is_committed
-            )
-            _ask_until_accepted(self._coordinator, end, 3, EndTxnResponse)
-        self._start_producer()  # It is refused until the last markers are written.
-
-    def _start_producer(self):
-        request = InitProducerIdRequest(transactional_id=self._transactional_id, transaction_timeout_ms=600_000)
-        self._producer = _ask_until_accepted(self._coordinator, request, 4, InitProducerIdResponse)
+            self._producer.end_transaction(commits=is_committed)
+        self._producer.init()
+        self._producer = plain
 
     def _fill(self, count, prefix="backlog"):
         batch_records = 5 if self._cell.link == "slow" else 10
@@ -124,16 +78,4 @@ class Backlog:
         return [(key, key.ljust(RECORD_BYTES)) for key in keys]
 
     def _write(self, partition, pairs, timestamp=None):
-        records = [Record(offset, timestamp or self._now_ms, *pair) for offset, pair in enumerate(pairs)]
-        producer = {}
-        if self._producer is not None:
-            sequence = self._sequences.get(partition, 0)
-            self._sequences[partition] = sequence + len(records)
-            producer = {"producer_id": self._producer.producer_id, "producer_epoch": self._producer.producer_epoch}
-            producer |= {"base_sequence": sequence, "is_transactional": self._transactional_id is not None}
-        data = ProduceRequest.PartitionProduceData(index=partition, records=build_batch(records, **producer))
-        topics = [ProduceRequest.TopicProduceData(name=self._cell.name, partition_data=[data])]
-        request = ProduceRequest(transactional_id=self._transactional_id, acks=-1, timeout_ms=30_000, topic_data=topics)
-        _ask_until_accepted(
-            self._leader, request, 9, ProduceResponse, lambda each: each.responses[0].partition_responses[0].error_code
-        )
+        self._producer.write(partition, pairs, timestamp or self._now_ms)

@@ -45,7 +45,7 @@ def build_options(cell, bootstrap):
 
 def build_command(cell):
     """Also builds the program, if that is necessary."""
-    return next(each for each in LIBRARIES if each.name == cell.library).command(is_workload=True)
+    return next(each for each in LIBRARIES if each.name == cell.library).command("workload")
 
 
 class Workload:

@@ -24,6 +24,10 @@ func main() {
 		runWorkload(os.Args[2], os.Args[3:])
 		return
 	}
+	if os.Args[1] == "reader" {
+		runReaders(os.Args[2], os.Args[3], os.Args[4:])
+		return
+	}
 	libraries := map[string]func([]string, string, []string) sender{
 		"franz-go": startFranz, "Sarama": startSarama, "kafka-go": startKafkaGo,
 	}

@@ -1,0 +1,1 @@
+"""Eight client libraries read logs that have grown old. See README.md."""
