@@ -18,6 +18,7 @@ jobs:
         shard:
           - client-events
           - previous-release
+          - aged-logs
           - incidents
           - simulation
           - disk-faults
