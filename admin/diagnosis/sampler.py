@@ -21,7 +21,7 @@ from admin.diagnosis.down_nodes import list_replica_holders
 from admin.diagnosis.rates import OffsetSample
 from admin.diagnosis.snapshot import Snapshot
 from client.client import Client
-from client.errors import ClientError, UnsupportedApiError, check
+from client.errors import ClientError, UnreachableError, UnsupportedApiError, check
 from client.groups import DEAD, EMPTY, SHARE
 from client.offsets import offsets_from
 from client.partial_reader import BROKER_TIMEOUT_S
@@ -112,12 +112,12 @@ class ClusterSampler:
             without_groups={each: why for each, why in self._failures[_Part.GROUPS].items() if each not in silent},
         )
 
-    def _ask(self, broker: int, part: _Part, request: Callable[[], T]) -> T | None:
+    def _ask(self, broker: int, part: _Part, request: Callable[[], T], *, may_retry: bool = True) -> T | None:
         """Calls `request`, which must ask only `broker`. If that fails, records why, and returns None.
 
-        After a timeout, this part is skipped on this broker for SILENT_S, except in a single-broker cluster.
+        After a timeout, this part is skipped on this broker for SILENT_S, except in a single-broker cluster. After a
+        lost connection, the request is repeated once, because a broker without a quorum closes connections regularly.
         """
-        failures = self._failures[part]
         for each in (_Part.ANY_RESPONSE, part):
             until_s, why = self._timed_out.get((broker, each), (0.0, ""))
             if why and self._clock() < until_s and len(self.snapshot.brokers) > 1:
@@ -128,11 +128,13 @@ class ClusterSampler:
             with self._client.timeout(BROKER_TIMEOUT_S):
                 return request()
         except ClientError as error:
-            failures[broker] = str(error)
+            # A client forgets the brokers' addresses after an error, and might ask a silent broker for them.
+            self._client.learn(self._metadata)
             if isinstance(error.__cause__, TimeoutError):
                 self._timed_out[broker, part] = self._clock() + SILENT_S, str(error)
-        # A client forgets the brokers' addresses after an error, and might ask a silent broker for them.
-        self._client.learn(self._metadata)
+            elif may_retry and isinstance(error, UnreachableError):
+                return self._ask(broker, part, request, may_retry=False)
+            self._failures[part][broker] = str(error)
         if part is not _Part.ANY_RESPONSE:
             trivial = MetadataRequest(topics=[])
             self._ask(broker, _Part.ANY_RESPONSE, partial(self._client.ask, trivial, MetadataResponse, broker))

@@ -55,6 +55,21 @@ def test_a_broker_is_silent_only_if_it_answers_nothing(monkeypatch, hanging, exp
     assert describe(cluster.sample()) == ([], [], [])
 
 
+@pytest.mark.parametrize(("lost_connections", "silent"), [(1, []), (4, [1])])
+def test_one_lost_connection_is_no_failure(monkeypatch, lost_connections, silent):
+    errors = [UnreachableError("connection closed")] * lost_connections
+
+    def ask(*_):
+        if errors:
+            raise errors.pop()
+        return SimpleNamespace(error_code=0, groups=[])
+
+    monkeypatch.setattr(sampler, "brokers_of", lambda _: [broker(1)])
+    monkeypatch.setattr(sampler, "topics_of", lambda _: [])
+    sample = sampler.ClusterSampler(client_of(ask), lambda: 0.0).sample()
+    assert ([*sample.silent], sample.without_groups) == (silent, {})
+
+
 @pytest.mark.parametrize(
     ("answer", "requests", "is_whole"),
     [({"g": {"orders"}}, 2, True), ({}, 2, False), ({"g": None}, 1, False)],
