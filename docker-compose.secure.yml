@@ -32,6 +32,8 @@ x-cluster: &cluster
   CLUSTER_ID: ${CLUSTER_ID-b9JTFYFnRkyfbPFYNZyhAQ}
   # The nodes note here which of them have had data. One that has lost its volume then waits until it can rejoin safely.
   BARNABAS_KNOWN_NODES_DIR: /var/lib/barnabas-nodes
+  # With this and BARNABAS_COMPOSE_SERVICE, `doctor` suggests commands that you can paste on the host.
+  KAFKA_BARNABAS_COMPOSE_PROJECT: ${COMPOSE_PROJECT_NAME:-barnabas-secure}
   KAFKA_PROCESS_ROLES: broker,controller
   KAFKA_CONTROLLER_QUORUM_VOTERS: 1@node1:9093,2@node2:9093,3@node3:9093
   KAFKA_CONTROLLER_LISTENER_NAMES: CONTROLLER
@@ -87,6 +89,7 @@ services:
     environment:
       <<: *cluster
       KAFKA_NODE_ID: 1
+      BARNABAS_COMPOSE_SERVICE: ${COMPOSE_PROJECT_NAME:-barnabas-secure}/node1
       KAFKA_SSL_KEYSTORE_LOCATION: /etc/kafka/secrets/node1.pem
       KAFKA_ADVERTISED_LISTENERS: CLIENTS://localhost:${NODE1_PORT:-9092},CONTAINERS://node1:29092,BROKERS://node1:19092
       KAFKA_GATEWAY_REGISTRY_CONFIG: /etc/kafka/secrets/node1-registry.properties
@@ -101,6 +104,7 @@ services:
     environment:
       <<: *cluster
       KAFKA_NODE_ID: 2
+      BARNABAS_COMPOSE_SERVICE: ${COMPOSE_PROJECT_NAME:-barnabas-secure}/node2
       KAFKA_SSL_KEYSTORE_LOCATION: /etc/kafka/secrets/node2.pem
       KAFKA_ADVERTISED_LISTENERS: CLIENTS://localhost:${NODE2_PORT:-9093},CONTAINERS://node2:29092,BROKERS://node2:19092
       KAFKA_GATEWAY_REGISTRY_CONFIG: /etc/kafka/secrets/node2-registry.properties
@@ -115,6 +119,7 @@ services:
     environment:
       <<: *cluster
       KAFKA_NODE_ID: 3
+      BARNABAS_COMPOSE_SERVICE: ${COMPOSE_PROJECT_NAME:-barnabas-secure}/node3
       KAFKA_SSL_KEYSTORE_LOCATION: /etc/kafka/secrets/node3.pem
       KAFKA_ADVERTISED_LISTENERS: CLIENTS://localhost:${NODE3_PORT:-9094},CONTAINERS://node3:29092,BROKERS://node3:19092
       KAFKA_GATEWAY_REGISTRY_CONFIG: /etc/kafka/secrets/node3-registry.properties
@@ -137,6 +142,7 @@ services:
       BARNABAS_WATCH_NOTIFY: ${BARNABAS_WATCH_NOTIFY:-}
       BARNABAS_WATCH_WEBHOOK: ${BARNABAS_WATCH_WEBHOOK:-}
       BARNABAS_WATCH_PING: ${BARNABAS_WATCH_PING:-}
+      BARNABAS_COMPOSE_SERVICE: ${COMPOSE_PROJECT_NAME:-barnabas-secure}/watch
       BARNABAS_COMMAND_CONFIG: /etc/kafka/secrets/admin.properties
     volumes: ["secrets:/etc/kafka/secrets:ro"]
 
@@ -148,6 +154,7 @@ services:
     restart: unless-stopped
     command: [sleep, infinity]
     environment:
+      BARNABAS_COMPOSE_SERVICE: ${COMPOSE_PROJECT_NAME:-barnabas-secure}/tools
       BOOTSTRAP_SERVERS: node1:19092,node2:19092,node3:19092
       BARNABAS_COMMAND_CONFIG: /etc/kafka/secrets/admin.properties
     healthcheck: {test: [CMD, "true"], interval: 1s}

@@ -73,6 +73,9 @@ services:
       # For commands in this container, where the address that EXTERNAL advertises may not work.
       BARNABAS_BOOTSTRAP_SERVER: node:19092
       BARNABAS_SCHEMA_REGISTRY: http://node:8081
+      # With this and BARNABAS_COMPOSE_SERVICE, `doctor` suggests commands that you can paste on the host.
+      KAFKA_BARNABAS_COMPOSE_PROJECT: ${COMPOSE_PROJECT_NAME:-barnabas-tiered}
+      BARNABAS_COMPOSE_SERVICE: ${COMPOSE_PROJECT_NAME:-barnabas-tiered}/node
     ports:
       - "127.0.0.1:${NODE_PORT:-9092}:9092"
       - "127.0.0.1:${REGISTRY_PORT:-8481}:8081"
@@ -93,6 +96,7 @@ services:
       BARNABAS_WATCH_NOTIFY: ${BARNABAS_WATCH_NOTIFY:-}
       BARNABAS_WATCH_WEBHOOK: ${BARNABAS_WATCH_WEBHOOK:-}
       BARNABAS_WATCH_PING: ${BARNABAS_WATCH_PING:-}
+      BARNABAS_COMPOSE_SERVICE: ${COMPOSE_PROJECT_NAME:-barnabas-tiered}/watch
 
 volumes:
   s3: {}

@@ -32,6 +32,8 @@ x-cluster: &cluster
   CLUSTER_ID: ${CLUSTER_ID-TYpHgzbXQq-mH1wk3pdpmA}
   # The nodes note here which of them have had data. One that has lost its volume then waits until it can rejoin safely.
   BARNABAS_KNOWN_NODES_DIR: /var/lib/barnabas-nodes
+  # With this and BARNABAS_COMPOSE_SERVICE, `doctor` suggests commands that you can paste on the host.
+  KAFKA_BARNABAS_COMPOSE_PROJECT: ${COMPOSE_PROJECT_NAME:-barnabas}
   KAFKA_PROCESS_ROLES: broker,controller
   KAFKA_CONTROLLER_QUORUM_VOTERS: 1@node1:9093,2@node2:9093,3@node3:9093
   KAFKA_CONTROLLER_LISTENER_NAMES: CONTROLLER
@@ -61,6 +63,7 @@ services:
     command: [sleep, infinity]
     healthcheck: {test: [CMD, "true"]}
     environment:
+      BARNABAS_COMPOSE_SERVICE: ${COMPOSE_PROJECT_NAME:-barnabas}/tools
       BARNABAS_BOOTSTRAP_SERVER: node1:19092,node2:19092,node3:19092
       BARNABAS_SCHEMA_REGISTRY: http://node1:8081,http://node2:8081,http://node3:8081
 
@@ -69,6 +72,7 @@ services:
     environment:
       <<: *cluster
       KAFKA_NODE_ID: 1
+      BARNABAS_COMPOSE_SERVICE: ${COMPOSE_PROJECT_NAME:-barnabas}/node1
       KAFKA_ADVERTISED_LISTENERS: INTERNAL://node1:19092,EXTERNAL://localhost:${NODE1_PORT:-9092}
       # The console needs no access key, because whoever reaches its port also reaches the broker.
       KAFKA_CONSOLE_HOST: 0.0.0.0
@@ -85,6 +89,7 @@ services:
     environment:
       <<: *cluster
       KAFKA_NODE_ID: 2
+      BARNABAS_COMPOSE_SERVICE: ${COMPOSE_PROJECT_NAME:-barnabas}/node2
       KAFKA_ADVERTISED_LISTENERS: INTERNAL://node2:19092,EXTERNAL://localhost:${NODE2_PORT:-9093}
     ports: ["127.0.0.1:${NODE2_PORT:-9093}:9092"]
     volumes: ["node2:/var/lib/barnabas/data", "known-nodes:/var/lib/barnabas-nodes"]
@@ -93,6 +98,7 @@ services:
     environment:
       <<: *cluster
       KAFKA_NODE_ID: 3
+      BARNABAS_COMPOSE_SERVICE: ${COMPOSE_PROJECT_NAME:-barnabas}/node3
       KAFKA_ADVERTISED_LISTENERS: INTERNAL://node3:19092,EXTERNAL://localhost:${NODE3_PORT:-9094}
     ports: ["127.0.0.1:${NODE3_PORT:-9094}:9092"]
     volumes: ["node3:/var/lib/barnabas/data", "known-nodes:/var/lib/barnabas-nodes"]
@@ -109,6 +115,7 @@ services:
       BARNABAS_WATCH_NOTIFY: ${BARNABAS_WATCH_NOTIFY:-}
       BARNABAS_WATCH_WEBHOOK: ${BARNABAS_WATCH_WEBHOOK:-}
       BARNABAS_WATCH_PING: ${BARNABAS_WATCH_PING:-}
+      BARNABAS_COMPOSE_SERVICE: ${COMPOSE_PROJECT_NAME:-barnabas}/watch
 
   prometheus:
     image: ${PROMETHEUS_IMAGE:-prom/prometheus:v3.5.0}

@@ -13,6 +13,20 @@ from contextvars import ContextVar
 from typing import Final, NamedTuple
 
 
+class Caller(NamedTuple):
+    """How the user has run this process."""
+
+    prefix: tuple[str, ...] = ()
+    """The words that the user has to put before `barnabas`, such as `sudo`."""
+    folder: str = ""
+    """The folder from `barnabas init` whose admin.properties the command uses."""
+    cluster_project: str = ""
+    """The Compose project of this container, if the bootstrap addresses are the project's own services."""
+
+
+_PLAIN_CALLER: Final = Caller()
+
+
 class _ConnectionOptions(NamedTuple):
     """The connection options that the user gave to this process."""
 
@@ -21,6 +35,7 @@ class _ConnectionOptions(NamedTuple):
     profile: str | None = None
     saved_as: str | None = None
     is_default_node: bool = False
+    caller: Caller = _PLAIN_CALLER
 
 
 _given = [_ConnectionOptions()]
@@ -35,6 +50,7 @@ def advising_for(
     saved_as: str | None = None,
     *,
     is_default_node: bool = False,
+    caller: Caller = _PLAIN_CALLER,
 ) -> Iterator[None]:
     """Sets the connection options, such as the bootstrap servers, that suggested commands include. The options apply
     until the `with` block ends.
@@ -44,7 +60,7 @@ def advising_for(
     so a suggested command omits that option. The option is included only if the suggested command is given its own
     bootstrap address.
     """
-    _given.append(_ConnectionOptions(bootstrap, command_config, profile, saved_as, is_default_node))
+    _given.append(_ConnectionOptions(bootstrap, command_config, profile, saved_as, is_default_node, caller))
     try:
         yield
     finally:
@@ -71,6 +87,11 @@ def saved_connection() -> str | None:
     A saved connection is a profile or the generated admin.properties. Confirmation prompts show the description.
     """
     return _given[-1].saved_as
+
+
+def find_caller() -> Caller:
+    """Returns how the reader of the advice has run this process. Nothing is known about the viewer of a web page."""
+    return (_of_viewer.get() or _given[-1]).caller
 
 
 def start_advice() -> str | None:
@@ -102,7 +123,16 @@ def command(*words: str, names: Sequence[str] = (), bootstrap: str | None = None
     ]
     looks_like_option = any(name.startswith("-") for name in names)
     line = [*words, *options, "--", *names] if looks_like_option else [*words, *names, *options]
-    return " ".join(map(shell_quote, ["barnabas", *line]))
+    return " ".join(map(shell_quote, [*given.caller.prefix, "barnabas", *line]))
+
+
+def list_compose_words(project: str) -> tuple[str, ...]:
+    """Returns the beginning of a Compose command that works in any folder, because it needs no Compose file."""
+    return "docker", "compose", "-p", project
+
+
+def compose_command(project: str, *words: str) -> str:
+    return " ".join(map(shell_quote, [*list_compose_words(project), *words]))
 
 
 def shell_quote(word: str) -> str:

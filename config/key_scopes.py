@@ -64,6 +64,7 @@ MACHINE_KEYS: Final = frozenset(
         # Its identity and its tasks
         "barnabas.apply.enable",
         "barnabas.apply.file",
+        "barnabas.compose.project",
         "barnabas.initial.scram.users",
         "barnabas.log.level",
         "barnabas.migrated.cluster",

@@ -27,6 +27,7 @@ from admin.diagnosis.broker_clients import BrokerClients, led_partitions, reacha
 from admin.diagnosis.broker_reports import ask_progress, ask_statuses, read_statuses
 from admin.diagnosis.end_offsets import EndOffsetReader, StableTopics
 from admin.diagnosis.findings.addresses import has_wrong_advertised_address
+from admin.diagnosis.findings.disk_space import list_large_topics
 from admin.diagnosis.findings.node_settings import CHECKED_KEYS
 from admin.diagnosis.findings.tiering import is_store_missing_everywhere
 from admin.diagnosis.listeners import collect_listeners
@@ -36,6 +37,7 @@ from admin.diagnosis.node_pages import NodePage, is_local_host, node_page, own_p
 from admin.diagnosis.open_access import collect_open_access
 from admin.diagnosis.open_transactions import collect_open_transactions
 from admin.diagnosis.probes import AT_ONCE, probe_all
+from admin.diagnosis.setups import SETUP_KEYS
 from admin.diagnosis.shared_machines import collect_shared_machines
 from admin.diagnosis.snapshot import (
     Broker,
@@ -99,7 +101,7 @@ CONFIGS: Final = frozenset(
         GATEWAY_ERROR_KEY,
         "barnabas.backup.interval.ms",
         "barnabas.backup.url",
-        "barnabas.cluster.id",
+        *SETUP_KEYS,
         *STATUS_KEYS,
         SHARED_DISK_KEY,
         ACCEPTED_TOPICS,
@@ -205,7 +207,7 @@ class SnapshotCollector:
             "logs": lambda part: self._ask_logs(clients, part),
             "tiered storage": lambda part: self._ask_tiering(clients, part),
             "quorum": lambda _: self._ask_quorum(clients),
-            "settings of topics": lambda _: clients.ask_any(self._ask_min_isr),
+            "settings of topics": lambda _: clients.ask_any(self._ask_topic_settings),
             "durability of topics": lambda _: clients.ask_any(partial(collect_topic_durability, snapshot=snapshot)),
             "machines of replicas": lambda _: clients.ask_any(partial(collect_shared_machines, snapshot=snapshot)),
             "partitions without a leader": lambda _: clients.ask_any(self._ask_eligible_leaders),
@@ -337,6 +339,19 @@ class SnapshotCollector:
         self.snapshot.clocks.append(
             Clock(of=of, ahead_ms=theirs_ms - middle_ms, precision_ms=(ended_ms - begun_ms + 1) // 2)
         )
+
+    def _ask_topic_settings(self, client: Client) -> None:
+        self._ask_min_isr(client)
+        self._ask_retention(client)
+
+    def _ask_retention(self, client: Client) -> None:
+        snapshot = self.snapshot
+        large = {topic.name: topic for each in snapshot.brokers for _, topic in list_large_topics(snapshot, each)}
+        resources = [Resource(TOPIC, name) for name in large]
+        for resource, entries in describe_configs(client, resources, skips_deleted=True, skips_denied=True).items():
+            values = {each.name: each.value for each in entries}
+            if values.get("cleanup.policy") == "delete" and values.get("remote.storage.enable") != "true":
+                large[resource.name].retention_ms = int(text) if (text := values.get("retention.ms")) else None
 
     def _ask_min_isr(self, client: Client) -> None:
         wanted = {

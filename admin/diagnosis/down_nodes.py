@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+from admin.diagnosis.setups import find_service
 from admin.diagnosis.snapshot import Outcome, Snapshot
 from common.quantities import duration_text, pluralize
 
@@ -60,9 +61,22 @@ def measure_silence_ms(snapshot: Snapshot, node: int) -> float | None:
     return float("inf") if fetched_ms[node] < 0 else max(0, fetched_ms[quorum.leader] - fetched_ms[node])
 
 
+def has_no_duties(snapshot: Snapshot, node: int) -> bool:
+    """Whether a node is known to have no replicas and no vote, as after a decommission."""
+    if snapshot.quorum is None or snapshot.unknown:  # The user may not be allowed to see all topics.
+        return False
+    return node not in list_replica_holders(snapshot) | {each.id for each in snapshot.quorum.voters}
+
+
+def find_voter_host(snapshot: Snapshot, node: int) -> str | None:
+    return next((each.host for each in snapshot.quorum.voters if each.id == node), None) if snapshot.quorum else None
+
+
 def find_host(snapshot: Snapshot, node: int) -> str | None:
-    hosts = {each.id: each.host for each in snapshot.quorum.voters} if snapshot.quorum else {}
-    return (hosts | {each.id: each.host for each in snapshot.brokers}).get(node)
+    """Returns the name by which the user knows a node. Containers all advertise `localhost`, so that comes last."""
+    advertised = next((each.host for each in snapshot.brokers if each.id == node), None)
+    names = [each for each in (find_service(snapshot, node), advertised, find_voter_host(snapshot, node)) if each]
+    return min(names, key=lambda each: each == "localhost", default=None)
 
 
 def name_nodes(nodes: Sequence[int]) -> str:
@@ -73,7 +87,8 @@ def name_nodes(nodes: Sequence[int]) -> str:
 def describe_down_node(snapshot: Snapshot, node: int) -> str:
     host, silence_ms = find_host(snapshot, node), measure_silence_ms(snapshot, node)
     name = f"node {node} ({host})" if host else f"node {node}"
+    duties = ". It has no replicas and no vote, as after a decommission" * has_no_duties(snapshot, node)
     if silence_ms is None or silence_ms == float("inf"):
-        return f"{name} is down or unreachable"
+        return f"{name} is down or unreachable{duties}"
     state = "down or unreachable" if silence_ms > SILENT_MS else "down or still starting"
-    return f"{name} is {state} (last seen {duration_text(silence_ms // 1000)} ago)"
+    return f"{name} is {state} (last seen {duration_text(silence_ms // 1000)} ago){duties}"

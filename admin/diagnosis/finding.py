@@ -62,6 +62,8 @@ class Finding(NamedTuple):
     """
     last_resort: str = ""
     """What to do if the failed nodes in `nodes` never come back."""
+    caused_by: Kind | None = None
+    """The kind of another finding that explains this one. `problems.py` shows the two as one problem."""
 
     @property
     def key(self) -> FindingKey:

@@ -12,9 +12,11 @@ from typing import Final, NamedTuple
 from admin.diagnosis import kinds
 from admin.diagnosis.down_nodes import describe_down_node, find_node_states, name_nodes
 from admin.diagnosis.finding import Finding, Severity
-from admin.diagnosis.findings.generated import advise_start
+from admin.diagnosis.findings.adapted_remedies import adapt_to_folders
+from admin.diagnosis.findings.node_remedies import advise_down_nodes
 from admin.diagnosis.remedy import RemedyLine, as_sentence, join_steps, split_remedy
 from admin.diagnosis.snapshot import Snapshot
+from client.advice import command
 
 DETAILS_PER_KIND_MAX: Final = 3
 _ORDER: Final = list(Severity)
@@ -42,6 +44,7 @@ def group_problems(findings: Sequence[Finding], snapshot: Snapshot) -> list[Prob
         cause = next((each for each in rest if _is_disk_fault(each)), rest[0])
         nodes = cause.nodes if _is_disk_fault(cause) else ()
         symptoms = [each for each in rest if each.kind in _REPLICA_SYMPTOMS and _is_caused_by(each, nodes)]
+        symptoms += [each for each in rest if each.caused_by == cause.kind]
         rest = [each for each in rest if each is not cause and each not in symptoms]
         remedy = join_steps(cause.remedy, *_list_last_resorts(symptoms))
         problems.append(_build_problem(cause.text, [cause, *symptoms], symptoms, remedy))
@@ -61,9 +64,8 @@ def _describe_down_nodes(findings: Sequence[Finding], snapshot: Snapshot) -> Pro
     text = describe_down_node(snapshot, nodes[0]) if len(nodes) == 1 else f"{name_nodes(nodes)} are down or unreachable"
     # The text already says what those findings say.
     details = [each for each in findings if each.kind not in _UNREACHABLE]
-    return _build_problem(
-        text, findings, details, join_steps(advise_start(snapshot, nodes), *_list_last_resorts(findings))
-    )
+    remedy = advise_down_nodes(snapshot, nodes, _list_last_resorts(findings))
+    return _build_problem(text, findings, details, adapt_to_folders(remedy, snapshot))
 
 
 def _list_last_resorts(findings: Sequence[Finding]) -> list[str]:
@@ -89,4 +91,5 @@ def _list_details(findings: Sequence[Finding]) -> Iterator[str]:
         if seen[each.kind] <= DETAILS_PER_KIND_MAX:
             yield each.text
         elif seen[each.kind] == totals[each.kind]:
-            yield f"and {totals[each.kind] - DETAILS_PER_KIND_MAX} more like these; `barnabas doctor --json` lists all"
+            more = totals[each.kind] - DETAILS_PER_KIND_MAX
+            yield each.text if more == 1 else f"and {more} more like these; `{command('doctor', '--json')}` lists all"

@@ -6,9 +6,15 @@ This format lets a terminal show each command on a line of its own, and lets the
 
 from __future__ import annotations
 
+import re
 from typing import Final, NamedTuple
 
 INDENT: Final = "  "
+_COMMANDS: Final = re.compile(rf":(\n{INDENT}.*)+")
+_PLACEHOLDER: Final = re.compile(
+    r"(?<=[ =])(DESTINATION|DIR|FILE|HOST|ID|LOG_DIR|NAME|NODE|OPERATIONS|RELEASE|TIME|URL|USER)(?=[ /]|$)",
+    re.MULTILINE,
+)
 
 
 class RemedyLine(NamedTuple):
@@ -26,6 +32,25 @@ def advise(text: str, *commands: str) -> str:
 def join_steps(*steps: str) -> str:
     """Joins several steps or alternatives into one remedy. Empty strings are left out."""
     return "\n".join(filter(None, steps))
+
+
+def withhold_commands(remedy: str, refused: re.Pattern[str], reason: str) -> str:
+    """Replaces the commands of each step with `reason`, if one of them matches `refused`."""
+
+    def replace_step(step: re.Match[str]) -> str:
+        return f". {reason}" if refused.search(step[0]) else step[0]
+
+    return _COMMANDS.sub(replace_step, remedy)
+
+
+def name_placeholders(remedy: str) -> str:
+    """Says above each command which of its words stand for values that only the user knows."""
+
+    def extend_step(step: re.Match[str]) -> str:
+        names = ", ".join(dict.fromkeys(_PLACEHOLDER.findall(step[0])))
+        return f" (fill in {names}){step[0]}" if names else step[0]
+
+    return _COMMANDS.sub(extend_step, remedy)
 
 
 def split_remedy(remedy: str) -> list[RemedyLine]:

@@ -303,6 +303,8 @@ class Topic(Struct):
     """
     durability: dict[str, str] = {}
     """The topic's own settings that affect durability. Collected only if `barnabas init` set up the cluster."""
+    retention_ms: int | None = None
+    """The topic's retention.ms. Collected only for a large topic whose retention alone decides what its disks keep."""
 
 
 class Voter(Struct):

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from admin.diagnosis.findings.generated import is_generated
 from admin.diagnosis.findings.weak_topics import DURABILITY_KEYS
+from admin.diagnosis.setups import is_generated
 from admin.diagnosis.snapshot import Snapshot
 from client.client import Client
 from client.configs import TOPIC, Resource, describe_configs

@@ -21,6 +21,7 @@ from client.settings import REGISTRY_URL
 from commands.connecting.connection import client_properties, node_file, read_properties
 from commands.connecting.profiles import NO_PROFILE, current_profile, find_profile
 from commands.terminal.rows import warn
+from common.node_folder import SYSTEM_FOLDER
 
 BOOTSTRAP: Final = "BARNABAS_BOOTSTRAP_SERVER"
 COMMAND_CONFIG: Final = "BARNABAS_COMMAND_CONFIG"
@@ -28,7 +29,7 @@ SCHEMA_REGISTRY: Final = "BARNABAS_SCHEMA_REGISTRY"
 PROFILE: Final = "BARNABAS_PROFILE"
 DIRECTORY: Final = "BARNABAS_DIR"
 
-SYSTEM_DIRECTORY: Final = Path("/etc/barnabas")
+SYSTEM_DIRECTORY: Final = Path(SYSTEM_FOLDER)
 ADMIN_FILE: Final = "admin.properties"
 GENERATED_HEADER: Final = "# Written by barnabas"
 """The first words of a file that Barnabas has generated. An admin.properties without these words is used only if the

@@ -15,6 +15,7 @@ from commands.connecting.connection import read_properties
 from commands.connecting.target import ADMIN_FILE, DIRECTORY, SYSTEM_DIRECTORY
 from commands.setup.cluster_key import ClusterKey, read_key
 from commands.setup.plan import SetupError
+from common.node_folder import NODE_KEY_STORE
 from config.single_node import CLUSTER_ID_KEY
 from storage.files import DiskFiles, make_dirs_durably, sync_all
 
@@ -45,7 +46,7 @@ class Installation:
         Releases up to 0.6.0 do not update this copy.
         """
         self.ca = self.folder / "ca.pem"
-        self.node_store = self.folder / "node.pem"
+        self.node_store = self.folder / NODE_KEY_STORE
         self.admin_store = self.folder / "admin.pem"
         self.admin_password = self.folder / "admin.password"
         self.server_settings = self.folder / "server.properties"

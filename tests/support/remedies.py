@@ -19,3 +19,16 @@ def read_commands(remedy, choice=""):
     commands = [shlex.split(each)[1:] for each in lines if each.startswith("barnabas ")]
     assert commands, remedy
     return [[*words, "-y"] if " ".join(words[:2]) in ASKING else words for words in commands]
+
+
+def read_printed(output):
+    """Returns the lines to copy from `doctor --table`, by the sentence above them."""
+    steps = re.findall(r"^ {9}(\S.*):((?:\n {13}.*)+)", output, re.MULTILINE)
+    return {advice: [each.strip() for each in lines.strip().split("\n")] for advice, lines in steps}
+
+
+def copy_printed(output, choice=""):
+    """Returns a script with the commands below the first advice that contains `choice`. It confirms their questions."""
+    commands = next((lines for advice, lines in read_printed(output).items() if choice in advice), None)
+    assert commands, output
+    return re.sub(r"cluster (decommission|unregister)", r"\g<0> --yes", "\n".join(commands))

@@ -10,10 +10,10 @@ from admin.diagnosis import kinds
 from admin.diagnosis.down_nodes import find_node_states
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
-from admin.diagnosis.findings.generated import CLUSTER_ID
 from admin.diagnosis.remedy import advise, join_steps
 from admin.diagnosis.snapshot import Snapshot
 from common.quantities import duration_text
+from config.single_node import CLUSTER_ID_KEY
 from protocol.extensions.backup_status import SHARED_DISK_KEY, BackupReason
 
 URL: Final = "barnabas.backup.url"
@@ -86,7 +86,7 @@ def _choose_remedy(status: BackupStatus) -> str:
 def find(snapshot: Snapshot) -> Iterator[Finding]:
     yield from _find_shared_disk(snapshot)
     # Nodes that were set up by hand may reach one store by different URLs.
-    urls = {each.id: each.configs.get(URL) for each in snapshot.brokers if each.configs.get(CLUSTER_ID)}
+    urls = {each.id: each.configs.get(URL) for each in snapshot.brokers if each.configs.get(CLUSTER_ID_KEY)}
     if len(set(urls.values())) > 1:
         listed = "; ".join(f"node {node}: {url or 'none'}" for node, url in sorted(urls.items()))
         yield Finding(

@@ -8,14 +8,17 @@ from typing import Final
 
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
-from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.remedy import advise, join_steps
+from admin.diagnosis.setups import Setup, find_setup, suggest_compose
 from admin.diagnosis.snapshot import Snapshot
 from client.addresses import Address
 from common.quantities import duration_text
 from protocol.extensions.forecast_status import EXPIRES_SOON_MS
 
-_SAME_STORE: Final = "listener.name.LISTENER.ssl.keystore.location=SAME_PATH"
+_OF_UNKNOWN_SETUP: Final = (
+    "In the secure Compose cluster, the service `certificates` renews it. Apache Kafka reloads it only when you set "
+    "the broker's listener.name.LISTENER.ssl.keystore.location to the same path again"
+)
 _RENEW_CA: Final = "add a new CA to the trust stores of all nodes and clients, and then let it issue new certificates"
 _RENEW_CONTROLLER: Final = "replace the certificate in the key store of its controller listener; no restart is needed"
 
@@ -49,16 +52,18 @@ def _of_addresses(snapshot: Snapshot) -> Iterator[Finding]:
     for address, probe in {Address(each.host, each.port): each for each in probes}.items():
         expires_ms = probe.certificate_ends_ms
         if expires_ms is not None and expires_ms - probe.certificate_warning_ms < snapshot.taken_ms:
-            remedy = join_steps(
-                "replace the certificate in that broker's key store (ssl.keystore.location). Barnabas loads it within "
-                "seconds",
-                advise("In the secure Compose cluster, this renews it", "docker compose run --rm certificates"),
-                advise(
-                    "Only Apache Kafka must also be told to reload it",
-                    suggest_command(snapshot, "config", "set", "broker", "ID", _SAME_STORE),
-                ),
-            )
-            yield from _check(snapshot, expires_ms, str(address), remedy)
+            yield from _check(snapshot, expires_ms, str(address), _advise_renewal(snapshot))
+
+
+def _advise_renewal(snapshot: Snapshot) -> str:
+    text = (
+        "replace the certificate in that broker's key store (ssl.keystore.location). Barnabas loads it within seconds"
+    )
+    setup = find_setup(snapshot)
+    if setup is Setup.COMPOSE:
+        renew = suggest_compose(snapshot, "start", "certificates")
+        return join_steps(text, advise("In the secure Compose cluster, this renews it", renew))
+    return join_steps(text, _OF_UNKNOWN_SETUP if setup is Setup.UNKNOWN else "")
 
 
 def _of_other_listeners(snapshot: Snapshot) -> Iterator[Finding]:

@@ -7,15 +7,11 @@ from typing import Final
 
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, FindingKey, Severity
-from admin.diagnosis.findings.addresses import suggest_command
-from admin.diagnosis.remedy import advise
+from admin.diagnosis.findings.disk_space import DAY_MS, advise_freeing
 from admin.diagnosis.snapshot import Broker, Snapshot
 from common.quantities import duration_text
 
 SOON_S: Final = 3 * 86_400
-SHORTEN_RETENTION: Final = (
-    "enlarge the disk, or lower the retention of a large topic. This command deletes its records older than a day"
-)
 
 
 def find(snapshot: Snapshot) -> Iterator[Finding]:
@@ -27,10 +23,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
                     Severity.NOTE,
                     f"the disk of {path} on broker {broker.id} will be full in {duration_text(round(left_s))}, at "
                     "the rate of the last day",
-                    advise(
-                        SHORTEN_RETENTION,
-                        suggest_command(snapshot, "config", "set", "topic", "TOPIC", "retention.ms=86400000"),
-                    ),
+                    advise_freeing(snapshot, broker, DAY_MS),
                     _subject(broker, path),
                 )
 

@@ -12,9 +12,9 @@ from typing import Final
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
-from admin.diagnosis.findings.generated import is_generated
 from admin.diagnosis.findings.quorum import has_unused_votes
 from admin.diagnosis.remedy import advise, join_steps
+from admin.diagnosis.setups import is_generated
 from admin.diagnosis.snapshot import Quorum, Snapshot, Topic
 from admin.vote_advice import VOTERS_FOR_ONE_FAILURE, choose_new_voter, find_critical_machines, suggest_new_vote
 from client.availability.rules import Allowances, PartitionState, find_obstacles

@@ -15,9 +15,9 @@ from admin.acl_syntax import operation_word
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
-from admin.diagnosis.findings.generated import is_generated
 from admin.diagnosis.grants import CommandFormatter, is_of_registry, name_resource, suggest_grants
 from admin.diagnosis.remedy import advise, join_steps
+from admin.diagnosis.setups import is_generated
 from admin.diagnosis.snapshot import Broker, Snapshot
 from admin.generated_passwords import is_generated_password
 from admin.revocation import ADMIN_USER, REGISTRY_USER

@@ -16,10 +16,12 @@ from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.findings.differences import collect_differences
+from admin.diagnosis.findings.tiering import advise_store_repair
 from admin.diagnosis.remedy import advise, join_steps
 from admin.diagnosis.snapshot import Snapshot
 from client.advice import shell_quote
 from protocol.extensions.safeguards import Blockage, Reason, Safeguard
+from protocol.extensions.tiering_status import STORE_ERROR_KEY
 from protocol.ids import TopicPartition
 
 
@@ -37,6 +39,16 @@ class Case(NamedTuple):
 
     def command(self, *words: str, names: tuple[str, ...] = ()) -> str:
         return suggest_command(self.snapshot, *words, names=names)
+
+    @property
+    def has_unusable_store(self) -> bool:
+        return any(each.id == self.broker and each.configs.get(STORE_ERROR_KEY) for each in self.snapshot.brokers)
+
+    @property
+    def log_dirs(self) -> str:
+        """The broker's log directories, as arguments of a command."""
+        paths = [each.path for broker in self.snapshot.brokers if broker.id == self.broker for each in broker.log_dirs]
+        return " ".join(map(shell_quote, paths)) or "LOG_DIR"
 
 
 def _unset_setting(case: Case) -> str:
@@ -68,7 +80,7 @@ def _return_log_directory(case: Case) -> str:
         f"repair or mount the log directory of broker {case.broker}, list it in log.dirs, and restart the broker",
         advise(
             "If only the partition's folder is gone, stop the broker, and put the folder back or run",
-            "barnabas fsck --repair LOG_DIR",
+            f"barnabas fsck --repair {case.log_dirs}",
         ),
         advise(
             "If the directory is lost and the partition has no leader, delete the topic, or accept the loss of records",
@@ -136,7 +148,7 @@ def _repair_segment(case: Case) -> str:
         remedy = f"if you have an intact copy of the file, put it back while broker {case.broker} is stopped."
     else:
         remedy = "start the other replicas, and free disk space if that is the cause: the repair then continues."
-    repair = "barnabas fsck --repair --only-replica LOG_DIR..."
+    repair = f"barnabas fsck --repair --only-replica {case.log_dirs}"
     steps = [remedy, _read_from_backup(case), advise(f"To accept the loss, stop broker {case.broker}, and run", repair)]
     if blockage.trim_offset is not None:
         trim = _trim(case._replace(subject=f"{case.subject}@{blockage.trim_offset}"))
@@ -187,20 +199,22 @@ def _replace_disk(case: Case) -> str:
 
 
 def _return_replica(case: Case) -> str:
-    return advise(
-        "start that broker, or remove it for good", case.command("cluster", "decommission", names=("BROKER",))
-    )
+    return "start that broker. If it is gone for good, replace or decommission it"
 
 
 def _repair_copy(case: Case) -> str:
-    topic, _, partition = case.subject.rpartition("-")
-    elect = case.command("cluster", "elect", names=(f"{topic}:{partition}",))
-    return advise(
-        f"give broker {case.broker} the same barnabas.tiered.url as the others, and permission to read it. If the "
-        f"objects are lost, a leader copies its segments again: put broker {case.broker} first among the replicas, "
-        "and run",
-        elect,
-    )
+    if case.has_unusable_store:
+        return advise_store_repair(case.snapshot)
+    name, _, number = case.subject.rpartition("-")
+    partitions = (each for topic in case.snapshot.topics if topic.name == name for each in topic.partitions)
+    partition = next((each for each in partitions if str(each.number) == number), None)
+    text = f"check barnabas.tiered.url of broker {case.broker}, and its permission to read the store"
+    if partition is None or partition.leader == case.broker:
+        return f"{text}. If the objects are lost, a leader copies its segments again by itself"
+    text += f". If the objects are lost, only a leader copies its segments again, so let broker {case.broker} lead"
+    if partition.replicas[0] == case.broker and case.broker in partition.isr:
+        return advise(text, case.command("cluster", "elect", names=(f"{name}:{number}",)))
+    return f"{text}: put it first among the replicas, and run doctor again"
 
 
 def _confirm_tiering_off(case: Case) -> str:
@@ -279,4 +293,6 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
             more = ", and further ones" if any(each.others for _, each in active) else ""
             text += f". The same applies to {some(others)}{more}"
         kind = kinds.find_kind(reason, like=kinds.SAFEGUARDS[Reason.SETTING_UNUSABLE])
-        yield Finding(kind, severity, text, remedy(Case(snapshot, broker_id, first.subject, first.blockage)))
+        case = Case(snapshot, broker_id, first.subject, first.blockage)
+        is_symptom = reason == Reason.REMOTE_COPY_UNREADABLE and case.has_unusable_store
+        yield Finding(kind, severity, text, remedy(case), caused_by=kinds.TIERED_STORE_UNUSABLE if is_symptom else None)

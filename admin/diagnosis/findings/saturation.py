@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
-from admin.diagnosis.findings.generated import is_generated
 from admin.diagnosis.remedy import advise, join_steps
+from admin.diagnosis.setups import is_generated
 from admin.diagnosis.snapshot import Broker, Snapshot
 from protocol.extensions.saturation_status import Saturation
 

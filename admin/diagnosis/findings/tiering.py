@@ -8,7 +8,9 @@ from typing import Final
 
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
-from admin.diagnosis.remedy import advise
+from admin.diagnosis.findings.addresses import suggest_command
+from admin.diagnosis.remedy import advise, join_steps
+from admin.diagnosis.setups import Setup, find_setup, suggest_compose
 from admin.diagnosis.snapshot import Snapshot
 from common.quantities import duration_text, pluralize, size_text
 from protocol.extensions.tiering_status import STORE_ERROR_KEY, TieredPartition
@@ -32,6 +34,15 @@ def is_store_missing_everywhere(snapshot: Snapshot) -> bool:
     return bool(known) and all("metrics.port" in each and STORE_ERROR_KEY not in each for each in known)
 
 
+def advise_store_repair(snapshot: Snapshot) -> str:
+    text = "repair the store, and the brokers continue by themselves"
+    if find_setup(snapshot) is Setup.COMPOSE:
+        text = advise(
+            f"{text}. If it is a service of this project, start all services", suggest_compose(snapshot, "start")
+        )
+    return join_steps(text, "Or correct barnabas.tiered.url or the credentials, and restart the brokers")
+
+
 def _unusable_stores(snapshot: Snapshot) -> Iterator[Finding]:
     by_error: defaultdict[str, list[int]] = defaultdict(list)
     for broker in snapshot.brokers:
@@ -44,8 +55,7 @@ def _unusable_stores(snapshot: Snapshot) -> Iterator[Finding]:
             Severity.CRITICAL,
             f"broker {some(brokers)} cannot use the object store for tiered storage, so remote records cannot be read "
             f"and the disks fill up: {error}",
-            "repair the store, and the brokers continue by themselves; or correct barnabas.tiered.url or the "
-            "credentials, and restart them",
+            advise_store_repair(snapshot),
         )
 
 
@@ -86,7 +96,7 @@ def _failing_reads(snapshot: Snapshot) -> Iterator[Finding]:
             f"{names[0]}: {failing[0].read_error}",
             advise(
                 "restore the object or the private key, or correct the permissions. To find all missing objects",
-                "barnabas topic verify",
+                suggest_command(snapshot, "topic", "verify"),
             ),
         )
 

@@ -17,8 +17,8 @@ from typing import Final, NamedTuple
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity
 from admin.diagnosis.findings.addresses import suggest_command
-from admin.diagnosis.findings.generated import is_generated
 from admin.diagnosis.remedy import advise, join_steps
+from admin.diagnosis.setups import is_generated
 from admin.diagnosis.snapshot import Snapshot, Topic
 from common.quantities import pluralize
 from config.durability_keys import ACCEPTED_TOPICS, MIN_REPLICAS

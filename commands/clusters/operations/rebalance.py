@@ -8,9 +8,9 @@ from collections.abc import Collection
 from typing import Final, NoReturn
 
 from admin.balance.executor import ROUNDS_MAX, Executor, MoveError, missing_brokers
-from admin.balance.layout import Layout, Moves, apply_moves, broker_loads, cordon, directory_loads, pin
+from admin.balance.layout import Layout, Moves, PlanError, apply_moves, broker_loads, cordon, directory_loads, pin
 from admin.balance.observe import Observation
-from admin.balance.planner import plan_rebalance
+from admin.balance.planner import plan_decommission, plan_rebalance
 from admin.balance.replicas import MIN_BAND_BYTES
 from admin.balance.watch import WatchPolicy
 from client.advice import command
@@ -98,8 +98,13 @@ def _usable_layout(found: Observation, excluded: Collection[int]) -> Layout:
     layout = found.layout
     holding = {broker for each in layout.partitions.values() for broker in each.replicas}
     if down := sorted(holding - found.alive - set(excluded)):
+        text = f"Broker {some_of(down)} is down. Start it"
+        try:
+            plan_decommission(layout, down)
+        except PlanError:
+            raise MoveError(f"{text}, or replace it with an empty node that has the same id") from None
         remove = command("cluster", "decommission", *map(str, down))
-        raise MoveError(f"Broker {some_of(down)} is down. Start it, or rebuild its replicas elsewhere: `{remove}`")
+        raise MoveError(f"{text}, or rebuild its replicas elsewhere: `{remove}`")
     return pin(cordon(layout, excluded), found.out_of_sync)
 
 

@@ -30,7 +30,8 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _unregister_broker(client: Client, broker: int, *, is_agreed: bool) -> None:
-    if broker in client.retry(client.view).nodes:
+    running = client.retry(client.view).nodes
+    if broker in running:
         raise ClientError(f"Broker {broker} is running, and would register again immediately: stop it first")
     held = {
         TopicPartition(topic.name, each.number): each
@@ -38,14 +39,14 @@ def _unregister_broker(client: Client, broker: int, *, is_agreed: bool) -> None:
         for each in topic.partitions
         if broker in each.replicas
     }
-    _warn_of_replicas(broker, held)
+    _warn_of_replicas(broker, held, set(running))
     _warn_of_vote(client, broker)
     left = f", and with it {pluralize(len(held), 'replica')}" if held else ""
     confirm(f"Unregister broker {broker}{left}?", is_agreed)
     unregister_broker(client, broker)
 
 
-def _warn_of_replicas(broker: int, held: Mapping[TopicPartition, Partition]) -> None:
+def _warn_of_replicas(broker: int, held: Mapping[TopicPartition, Partition], running: set[int]) -> None:
     only = [name for name, each in held.items() if each.replicas == [broker]]
     offline = [name for name, each in held.items() if each.leader is None and len(each.replicas) > 1]
     if only:
@@ -56,8 +57,9 @@ def _warn_of_replicas(broker: int, held: Mapping[TopicPartition, Partition]) -> 
     if offline:
         say(f"WARN Broker {broker} may have the last records of {some_of(offline)}, which no other replica can lead.")
     if rest := len(held) - len(only) - len(offline):
-        rebuild = command("cluster", "decommission", str(broker))
-        say(f"WARN Unregistering does not rebuild its {pluralize(rest, 'replica')} on other brokers: `{rebuild}` does.")
+        has_room = all(running.difference(each.replicas) for each in held.values())
+        how = f"`{command('cluster', 'decommission', str(broker))}` does" if has_room else "too few of them are running"
+        say(f"WARN Unregistering does not rebuild its {pluralize(rest, 'replica')} on other brokers: {how}.")
 
 
 def _warn_of_vote(client: Client, node: int) -> None:

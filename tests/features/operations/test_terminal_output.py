@@ -129,7 +129,7 @@ def test_the_default_address_from_a_missing_node_to_a_second_start(tmp_path: Pat
         holder.read_until("up")
         inside = ["nsenter", f"--net=/proc/{holder.process.pid}/ns/net"]
         with on_terminal([*inside, *BARNABAS, "doctor"]) as doctor:
-            assert "Start a node with `barnabas serve`" in doctor.read_until(None)
+            assert "    barnabas serve" in doctor.read_until(None)
         with on_terminal([*inside, *BARNABAS, "schema", "list"]) as schemas:
             assert "start it with `barnabas serve`" in schemas.read_until(None)
         (file := tmp_path / "client.properties").write_text("client.id=of-another-cluster")

@@ -47,7 +47,7 @@ def wipe_first_node(operator, show_log):
     operator.hosts[NAMES[0]].boot()
     operator.await_output(NAMES[0], show_log, "has no data of cluster")
     assert "does not start over" in operator.run(NAMES[0], "! sudo barnabas init host1.example")
-    operator.await_output(NAMES[1], "sudo barnabas doctor", "sudo barnabas join 1 HOST")
+    operator.await_output(NAMES[1], "sudo barnabas doctor", "disk of node 1 is lost")
     operator.follow("fix/recovery", "A disk is lost")
     operator.run(NAMES[0], "sudo barnabas cluster can-stop 2")
 

@@ -4,6 +4,7 @@
     cluster         docker-compose.yml: three nodes and Prometheus, each killed under load
     secure          docker-compose.secure.yml: its user gets in, and nobody else
     recipes         the recipes of docs/start/containers.md for one node, and the advice of `doctor`
+    remedies        the commands that `doctor` prints for the common incidents of each Compose file
     tiered          docker-compose.tiered.yml: records come back from its S3 server, which refuses MinIO's volume
     volumes         a volume on the data folder's parent; a cluster that loses one volume, and two
     restore         the loss of all volumes, and the manual's recipe for a restore
@@ -29,6 +30,7 @@ from tests.packaging.compose import (
     files,
     first_up,
     recipes,
+    remedies,
     restore,
     secure,
     testcontainers,
@@ -53,6 +55,7 @@ def main() -> int:
         cluster.check(grafana=options.grafana, keep=options.keep),
         secure.check(keep=options.keep),
         *recipes.checks(),
+        *remedies.checks(),
         *tiered.checks(),
         *volumes.checks(),
         restore.check(keep=options.keep),

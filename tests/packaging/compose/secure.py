@@ -12,7 +12,7 @@ from confluent_kafka.admin import AdminClient
 
 from tests.packaging.compose.cluster import PORT_VARIABLES
 from tests.packaging.compose.engine import DEADLINE_S, ROOT, Check, CheckError, Project, wait_for
-from tests.packaging.compose.usage import check_commands, check_watcher, run_recipe
+from tests.packaging.compose.usage import check_commands, check_watcher, paste_remedy, run_recipe
 from tests.support.librdkafka import read_all
 from tests.support.manual import blocks
 from tests.support.ports import free_ports
@@ -73,7 +73,10 @@ def _renew_certificates(project: Project, recipe: str, ports: list[int]) -> None
         run_recipe(project, script)
         wait_for(lambda: before.isdisjoint(fetch_certificates()), "all nodes present other certificates")
 
-    replace_certificates(f"docker compose run --rm certificates python3 -c {shlex.quote(SHORTEN_CERTIFICATES)}")
+    shorten = f"docker compose run --rm certificates python3 -c {shlex.quote(SHORTEN_CERTIFICATES)}"
+    replace_certificates(shorten)
+    paste_remedy(project, "docker compose exec tools barnabas doctor", "expires in", "this renews it")
+    replace_certificates(shorten)
     assert "certificate-expires" in project.run_script("! docker compose exec tools barnabas doctor --json")
     replace_certificates(recipe)
     project.barnabas("tools", "doctor")

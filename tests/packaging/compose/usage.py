@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import re
+import shlex
 
-from tests.packaging.compose.engine import IMAGE, CheckError, Project, wait_for
+from tests.packaging.compose.engine import IMAGE, PAUSE_S, CheckError, Project, wait_for
+from tests.support.remedies import copy_printed, read_printed
+from tests.support.waiting import poll
 
 SCHEMA = '{"type": "record", "name": "Order", "fields": [{"name": "id", "type": "int"}]}'
 
@@ -34,6 +37,23 @@ def check_watcher(project: Project) -> None:
     read = ("exec", "--no-TTY", "watch", "sh", "-c", "cat /tmp/messages || true")
     message = wait_for(lambda: project.compose(*read), "the watcher's first message")
     assert "no problem" in message.lower(), message
+
+
+def paste_remedy(project: Project, doctor: str, problem: str, choice: str = "", *, is_every_step: bool = False) -> str:
+    """Waits until the command `doctor` prints `problem`, pastes the remedy, and waits until nothing is wrong.
+
+    Returns the output with the problem.
+    """
+
+    def ask() -> str:
+        return project.run_script(f"{doctor} --table 2>&1 || true")
+
+    output = poll(ask, lambda text: problem in text, problem, 120, PAUSE_S)
+    for step in read_printed(output) if is_every_step else [choice]:
+        script = shlex.quote(copy_printed(output, step))
+        project.run_script(f"env -u COMPOSE_FILE -u COMPOSE_PROJECT_NAME sh -ec {script}")
+    poll(ask, lambda text: "Nothing is wrong" in text and problem not in text, f"the end of {output}", 120, PAUSE_S)
+    return output
 
 
 def wait_for_health(project: Project, service: str) -> None:

@@ -134,6 +134,7 @@ def test_the_keys_with_effect_are_those_that_are_read() -> None:
     paths += [ROOT / "config/dead_letters.py", ROOT / "config/apply_messages.py"]
     # The keys in these files take effect in `doctor`.
     paths += [ROOT / "config/durability_keys.py", ROOT / "config/retention_hold.py", ROOT / "config/backup_secret.py"]
+    paths += [ROOT / "admin/diagnosis/setups.py"]
     sources = "\n".join(path.read_text() for path in paths)
     # The limits of tiered topics are read in pairs, as NAME.ms and NAME.bytes.
     pairs = re.findall(r'values\[f"([a-z.]+)\{unit\}"\]', (ROOT / "config/tiered_topics.py").read_text())

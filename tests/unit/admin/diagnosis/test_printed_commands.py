@@ -13,11 +13,11 @@ from functools import cache
 import pytest
 
 from admin.diagnosis.findings import findings
-from admin.diagnosis.findings.generated import CLUSTER_ID
 from admin.diagnosis.snapshot import OpenTransaction
 from client.advice import advising_for
 from commands.clusters.main import COMMANDS, build_parser, parse_options
 from commands.main import build_main_parser
+from config.single_node import CLUSTER_ID_KEY
 from protocol.acls import Operation, PatternType, ResourceType
 from protocol.extensions.group_backlog import Backlog, BacklogKind
 from protocol.extensions.refusals import DenyAcl, Refusal, RefusalKey, RefusalKind
@@ -74,7 +74,7 @@ def test_the_commands_for_what_nodes_report(name, is_generated):
     group = f"{name}'s readers"
     snapshot = healthy()
     broker = snapshot.brokers[0]
-    broker.configs |= {CLUSTER_ID: "id"} if is_generated else {}
+    broker.configs |= {CLUSTER_ID_KEY: "id"} if is_generated else {}
     snapshot.backlogs = [Backlog(f"{group}{number}", kind, name) for number, kind in enumerate(BacklogKind)]
     snapshot.transactions = [
         OpenTransaction(topic=name, partition=0, producer_id=7, start_offset=5, last_write_ms=0, is_confirmed=True)

@@ -50,8 +50,8 @@ def test_a_stopped_node_is_one_problem_with_one_remedy(capsys):
         "still available.",
         "Check its log for the cause, and start node 2 on kafka-2.",
         "If it is already running, check the network and firewall.",
-        "Only if node 2 is gone for good, move its replicas to other brokers:",
-        "barnabas cluster decommission 2 -b kafka-1:9092",
+        "Only if node 2 is gone for good, replace it with an empty node that has the same id and address, as in "
+        '"A lost disk" in other-setups/recovery.md of the manual.',
     ]
 
 

@@ -5,10 +5,10 @@ from msgspec.structs import replace
 
 from admin.diagnosis.finding import is_ignored
 from admin.diagnosis.findings import refusals
-from admin.diagnosis.findings.generated import CLUSTER_ID
 from admin.diagnosis.snapshot import Broker, Snapshot
 from admin.generated_passwords import GENERATED_ITERATIONS
 from admin.watch.checks import is_urgent
+from config.single_node import CLUSTER_ID_KEY
 from protocol.acls import Operation, ResourceType
 from protocol.extensions.refusals import Refusal, RefusalKey, RefusalKind
 
@@ -53,7 +53,7 @@ def test_a_client_cannot_choose_a_wildcard_for_the_command(name):
 )
 def test_a_new_password_comes_from_the_command_that_has_set_the_old_one(iterations, expected):
     row = Refusal(RefusalKey(RefusalKind.LOGIN, "User:shop"), 5, 60, 1, True, scram_iterations=iterations)
-    broker = Broker(id=1, host="host", port=9092, configs={CLUSTER_ID: "id"}, refusals=[row])
+    broker = Broker(id=1, host="host", port=9092, configs={CLUSTER_ID_KEY: "id"}, refusals=[row])
     [finding] = refusals.find(Snapshot(taken_ms=0, brokers=[broker]))
     assert re.findall(r"barnabas (\w+)", finding.remedy) == expected
 

@@ -21,13 +21,21 @@ from tests.unit.admin.diagnosis.test_problems import with_stopped_node
 from tests.unit.gateway.console.test_pages import FakePoller, WithoutSeries, cluster_view_of
 
 COMPOSE = parse_addresses("localhost:9092,node1:19092")
+REMOVAL = ["barnabas cluster decommission 2", "barnabas cluster unregister 2"]
+
+
+def with_spare_broker():
+    snapshot = with_stopped_node()
+    snapshot.brokers.append(broker(4))
+    snapshot.finalized["kraft.version"] = 1
+    return snapshot
 
 
 def build_console(**options):
     setup = ConsoleConfig("127.0.0.1:19092", **options)
     cluster = cluster_view_of([topic("orders")])
     cluster.snapshot.brokers = [broker(1), broker(3)]
-    context = UserContext(None, FakePoller(cluster), Doctor(with_stopped_node), WithoutSeries())
+    context = UserContext(None, FakePoller(cluster), Doctor(with_spare_broker), WithoutSeries())
     return without_login(app_of(setup, Pages(setup)), context)
 
 
@@ -39,14 +47,14 @@ def list_copied(app, host):
 
 def test_copy_gets_only_the_command_with_the_address_of_each_viewer():
     app = build_console(advertised=COMPOSE)
-    assert list_copied(app, "127.0.0.1:8080") == ["barnabas cluster decommission 2 -b localhost:9092"]
-    assert list_copied(app, "node1:8080") == ["barnabas cluster decommission 2 -b node1:19092"]
+    assert list_copied(app, "127.0.0.1:8080") == [f"{each} -b localhost:9092" for each in REMOVAL]
+    assert list_copied(app, "node1:8080") == [f"{each} -b node1:19092" for each in REMOVAL]
     assert "19092" not in ask(app, "/").text
 
 
 def test_a_cluster_from_init_needs_no_address():
     app = build_console(advertised=COMPOSE, has_saved_connection=True)
-    assert list_copied(app, "localhost") == ["barnabas cluster decommission 2"]
+    assert list_copied(app, "localhost") == REMOVAL
 
 
 def test_the_header_counts_a_node_that_is_down():

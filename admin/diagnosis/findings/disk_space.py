@@ -1,0 +1,47 @@
+"""Says how to free space on a broker's disk. Pure."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from admin.diagnosis.findings.addresses import suggest_command
+from admin.diagnosis.remedy import advise, join_steps
+from admin.diagnosis.snapshot import Broker, Snapshot, Topic
+from common.quantities import duration_text, size_text
+
+HOUR_MS: Final = 3_600_000
+DAY_MS: Final = 24 * HOUR_MS
+LARGE_SHARE: Final = 0.1
+"""Deleting records is worth advising only for a topic that takes this share of the disk."""
+
+
+def list_large_topics(snapshot: Snapshot, broker: Broker) -> list[tuple[int, Topic]]:
+    """Returns the users' large topics with their bytes on the broker, the largest first.
+
+    With several disks, the snapshot does not say which has a topic, and the result is empty.
+    """
+    if len(broker.log_dirs) != 1 or broker.log_dirs[0].total_bytes <= 0:
+        return []
+    sizes = (
+        (sum(each.size_bytes for each in topic.partitions if broker.id in each.replicas), topic)
+        for topic in snapshot.topics
+        if not topic.name.startswith("_")
+    )
+    large = (each for each in sizes if each[0] >= LARGE_SHARE * broker.log_dirs[0].total_bytes)
+    return sorted(large, key=lambda each: -each[0])
+
+
+def advise_freeing(snapshot: Snapshot, broker: Broker, retention_ms: int) -> str:
+    """Offers `retention_ms` for a large topic, if that is known to be shorter than its retention."""
+    text = "enlarge the disk, remove other files from it, or lower retention.ms of a large topic"
+    for size, topic in list_large_topics(snapshot, broker):
+        if topic.retention_ms is not None and not 0 <= topic.retention_ms <= retention_ms:
+            shorten = suggest_command(
+                snapshot, "config", "set", "topic", names=[topic.name, f"retention.ms={retention_ms}"]
+            )
+            warning = (
+                f"Topic {topic.name} takes {size_text(size)} there. To delete its records older than "
+                f"{duration_text(retention_ms / 1000)} for good, now and in future"
+            )
+            return join_steps(text, advise(warning, shorten))
+    return advise(f"{text}. To see the topics' sizes", suggest_command(snapshot, "topic", "describe"))
