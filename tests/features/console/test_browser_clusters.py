@@ -89,7 +89,7 @@ WATCH_FOR_CONTRADICTIONS = """() => {
 
 
 def test_the_overview_agrees_with_itself_while_nodes_fail_and_return(browser, tmp_path):
-    extra = {"barnabas.series.interval.ms": "1000"}
+    extra = {"barnabas.series.interval.ms": "1000", "min.insync.replicas": "2", "offsets.topic.replication.factor": "3"}
     with running_cluster(Cluster(tmp_path, dict.fromkeys((1, 2, 3), COMBINED), extra)) as cluster:
         first, second, third = cluster.brokers
         with Client(parse_addresses(first.bootstrap)) as client:
