@@ -15,7 +15,8 @@ UNOWNED_S: Final = 600
 """Twice the default of `metadata.max.age.ms`, within which consumers discover new partitions by themselves."""
 REMEDY: Final = (
     "unless its assignor leaves them out on purpose, check that all its consumers subscribe to the topic and may "
-    "describe it. Then restart one of them, so that the group rebalances"
+    "describe it. Then restart one of them, so that the group rebalances. In partitions without a committed offset, "
+    "all of them then start again at their auto.offset.reset"
 )
 
 
