@@ -2,14 +2,15 @@
 
 import pytest
 
+from protocol.records.batch import iter_batches
 from protocol.records.builder import build_batch
+from protocol.records.compression import CompressionType
 from protocol.records.control import EndTransactionMarker, encode_end_transaction_marker
 from protocol.records.record import Record
-from tests.faults.client_events.aged.known_failures import find_readable_start
+from tests.faults.client_events.aged.known_failures import find_readable_start, needs_large_fetches
 from tests.faults.client_events.aged.readers import USUAL_FETCH_BYTES, Consumer, read_logs, running_behind_proxy
 from tests.faults.client_events.aged.stored import load_log
 from tests.support.cluster import COMBINED, Cluster, running_cluster
-from tests.support.compacted_logs import segments_of
 from tests.support.librdkafka import create_topic
 from tests.support.tiering import LATEST, offset_at
 from tests.support.waiting import wait_until
@@ -17,8 +18,8 @@ from tests.support.waiting import wait_until
 pytestmark = [pytest.mark.long, pytest.mark.xdist_group("aged")]
 
 
-def build_data(offset, **fields):
-    return build_batch([Record(offset, 1, b"key", b"value")], partition_leader_epoch=0, **fields)
+def build_data(offset, value=b"value", **fields):
+    return build_batch([Record(offset, 1, b"key", value)], partition_leader_epoch=0, **fields)
 
 
 def build_empty(offset, **fields):
@@ -36,20 +37,27 @@ def build_abort(offset, producer_id):
 
 LOGS = {
     "overlapping-aborts": [
-        build_data(0, base_sequence=0, **transactional(7)),
-        build_data(1, base_sequence=0, **transactional(8)),
-        build_abort(2, 8),
-        build_abort(3, 7),
-        build_data(4),
+        [
+            build_data(0, base_sequence=0, **transactional(7)),
+            build_data(1, base_sequence=0, **transactional(8)),
+            build_abort(2, 8),
+            build_abort(3, 7),
+            build_data(4),
+        ]
     ],
-    "two-empty-batches": [build_data(0), build_empty(1), build_empty(2), build_data(3)],
-    "empty-marker": [build_data(0), build_empty(1, is_control=True, **transactional(7)), build_data(2)],
+    "two-empty-batches": [[build_data(0), build_empty(1), build_empty(2), build_data(3)]],
+    "empty-marker": [[build_data(0), build_empty(1, is_control=True, **transactional(7)), build_data(2)]],
+    "shortened-compressed": [[build_data(0, last_offset=1, compression=CompressionType.GZIP)], [build_data(2)]],
+    "shortened": [[build_data(0, last_offset=1), build_data(2, bytes(1000))]],
 }
+"""The batches of each segment."""
 FAILURES = [
-    ("KafkaJS", "overlapping-aborts"),
-    ("kafka-go", "two-empty-batches"),
-    ("kafka-python", "empty-marker"),
-    ("aiokafka", "empty-marker"),
+    ("KafkaJS", "overlapping-aborts", USUAL_FETCH_BYTES),
+    ("kafka-python", "empty-marker", USUAL_FETCH_BYTES),
+    ("aiokafka", "empty-marker", USUAL_FETCH_BYTES),
+    ("kafka-go", "two-empty-batches", USUAL_FETCH_BYTES),
+    ("kafka-go", "shortened-compressed", USUAL_FETCH_BYTES),
+    ("kafka-go", "shortened", 400),
 ]
 
 
@@ -61,24 +69,28 @@ def kafka(tmp_path_factory):
         for topic in LOGS:
             create_topic(node.bootstrap, topic)
         node.stop()
-    for topic, batches in LOGS.items():
-        (segment,) = segments_of(node.data, topic)
-        for each in segment.parent.glob("0*"):
+    for topic, segments in LOGS.items():
+        folder = node.data / f"{topic}-0"
+        for each in folder.glob("0*"):
             each.unlink()
-        segment.write_bytes(b"".join(batches))
+        for data in map(b"".join, segments):
+            (folder / f"{next(iter_batches(data)).base_offset:020}.log").write_bytes(data)
     node.is_kafka = True
     with running_behind_proxy(node) as proxied:
         wait_until(lambda: all(offset_at(node.bootstrap, each, LATEST) > 0 for each in LOGS), "Kafka serves the logs")
         yield proxied
 
 
-@pytest.mark.parametrize(("library", "topic"), FAILURES)
-def test_a_library_fails_on_apache_kafka_where_the_tests_spare_it(kafka, library, topic):
+@pytest.mark.parametrize(("library", "topic", "fetch_bytes"), FAILURES)
+def test_a_library_fails_on_apache_kafka_where_the_tests_spare_it(kafka, library, topic, fetch_bytes):
     log = load_log(kafka.node, topic)
-    assert find_readable_start(library, "read_committed", log, 0) > 0
+    if fetch_bytes == USUAL_FETCH_BYTES:
+        assert find_readable_start(library, "read_committed", log, 0) > 0
+    else:
+        assert needs_large_fetches(library)
 
     def read(name):
-        consumer = Consumer(name, f"{name}-{library}-{topic}", "read_committed", USUAL_FETCH_BYTES, {topic: 0})
+        consumer = Consumer(name, f"{name}-{library}-{topic}", "read_committed", fetch_bytes, {topic: 0})
         return read_logs(kafka, [log], [consumer])
 
     assert not read("librdkafka"), "the log is valid"
