@@ -184,6 +184,8 @@ def list_groups_at(
     request = ListGroupsRequest(states_filter=sorted(states), types_filter=sorted(types))
     response = client.ask(request, ListGroupsResponse, broker)
     check(response.error_code)
+    if response.groups:
+        client.note_groups()
     return [
         Listing(each.group_id, each.protocol_type, each.group_state, each.group_type or CLASSIC)
         for each in response.groups
