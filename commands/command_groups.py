@@ -26,7 +26,7 @@ GROUPS: Final = {
     ),
     "backup and repair": ("backup", "restore", "fsck", "keep-history", "dump-log"),
     "setting up by hand": ("format", "random-uuid", "properties", "registry", "rest"),
-    "moving from ZooKeeper": ("migrate", "bridge"),
+    "moving from another cluster": ("migrate", "bridge"),
     "this program": ("completion", "version"),
 }
 """The command names under each heading of the help. The most frequently used commands come first."""

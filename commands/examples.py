@@ -46,6 +46,9 @@ fsck /var/lib/barnabas
 keep-history 3 /var/lib/barnabas/data --dry-run
 keep-history 1,2 /var/lib/barnabas/data
 dump-log /var/lib/barnabas/orders-0 --print-data-log
+migrate topics '*' --from old:9092 --from-config old.properties --dry-run
+migrate topics 'shop.*' --from old:9092 --from-config old.properties
+migrate topics 'shop.*' --from old:9092 --from-config old.properties --finish
 migrate zookeeper zk1:2181/kafka --config broker-1.properties broker-2.properties broker-3.properties
 migrate zookeeper zk1:2181/kafka --config broker-1.properties broker-2.properties broker-3.properties --out new
 migrate zookeeper zk1:2181/kafka --undo --config new/node-1.properties --metadata copies/host2 copies/host3

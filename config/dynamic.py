@@ -40,6 +40,7 @@ from config.definition import (
     format_value,
 )
 from config.keys import BROKER_KEYS, CLIENT_METRICS_KEYS, GROUP_KEYS, OWN_KEYS, TOPIC_KEYS
+from config.migration import SOURCE_KEY
 from config.node_config import NodeConfig
 from config.stored_settings import KEEPING_VALUES, StoredKey, select_usable
 from config.tiered_storage import find_plugin_key
@@ -322,7 +323,8 @@ class ConfigLayers:
             if key.name in overrides:
                 value = format_value(self._topic_value(key, overrides[key.name]))
                 set_there = EntrySynonym(key.name, value, ConfigSource.DYNAMIC_TOPIC)
-                entry = ConfigEntry(key, value, set_there.source, False, [set_there, *entry.synonyms])
+                # Tools that copy a topic's settings, such as MirrorMaker, skip the read-only ones.
+                entry = ConfigEntry(key, value, set_there.source, key.name == SOURCE_KEY, [set_there, *entry.synonyms])
             entries.append(entry)
         return entries
 

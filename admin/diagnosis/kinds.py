@@ -746,6 +746,13 @@ LISTENER_NEVER_REACHED: Final = _declare(
     "Other nodes have never reached a port of a node.",
     why_no_alert="It is often intended.",
 )
+COPY_UNFINISHED: Final = _declare(
+    "copy-unfinished",
+    Area.PARTITIONS,
+    Urgency.NOTE,
+    "A [copied topic](../start/migrate-topics.md) is still read-only.",
+    why_no_alert="It is intended.",
+)
 BROKER_CORDONED: Final = _declare(
     "broker-cordoned", Area.NODES, Urgency.NOTE, "A broker is cordoned and has no replicas, as after a decommission."
 )

@@ -27,6 +27,7 @@ from broker.metadata.dynamic_config import MIN_INSYNC_REPLICAS
 from broker.metadata.image import ConfigResource, ConfigResourceType
 from broker.metadata.image_records import VersionedRecord
 from config.apply_messages import HISTORY_KEY
+from config.migration import SOURCE_KEY
 from config.restore_keys import RESTORE_KEYS
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.alter_configs import AlterConfigsRequest, AlterConfigsResponse
@@ -56,7 +57,7 @@ Operations = Mapping[str, tuple[int, str | None]]
 
 
 def incremental_alter_configs(
-    view: ControllerView, request: IncrementalAlterConfigsRequest
+    view: ControllerView, request: IncrementalAlterConfigsRequest, *, is_migration: bool = False
 ) -> Steps[ControllerResult[IncrementalAlterConfigsResponse]]:
     counts = Counter((resource.resource_type, resource.resource_name) for resource in request.resources)
     records: list[VersionedRecord] = []
@@ -69,7 +70,8 @@ def incremental_alter_configs(
             _check_resource(key, counts[key])
             check_keys([config.name for config in resource.configs])
             check_values([each.name for each in resource.configs if lacks_value(each.config_operation, each.value)])
-            records += altered_records(view, key, operations)
+            altered = altered_records(view, key, operations)
+            records += altered if is_migration else without_migration(altered)
         except ApiError as failure:
             error = ResultError.of(failure)
         response.responses.append(
@@ -92,7 +94,8 @@ def alter_configs(view: ControllerView, request: AlterConfigsRequest) -> Steps[C
             _check_resource(key, counts[key])
             check_keys([config.name for config in resource.configs])
             check_values([config.name for config in resource.configs if config.value is None])
-            records += _replaced_records(view, key, {config.name: config.value for config in resource.configs})
+            replaced = _replaced_records(view, key, {config.name: config.value for config in resource.configs})
+            records += without_migration(replaced)
         except ApiError as failure:
             error = ResultError.of(failure)
         response.responses.append(
@@ -145,11 +148,18 @@ def _replaced_records(
     view: ControllerView, resource: ConfigResource, config: Mapping[str, str | None]
 ) -> list[VersionedRecord]:
     current = view.image.configs.of(resource)
-    kept = {*config, *RESTORE_KEYS, HISTORY_KEY}
+    kept = {*config, *RESTORE_KEYS, HISTORY_KEY, SOURCE_KEY}
     new_values = {**config, **{key: None for key in current if key not in kept}}
     records = _change_records(resource, current, new_values)
     _validate(view, resource, current, new_values)
     _check_exists(view, resource)
+    return records
+
+
+def without_migration(records: list[VersionedRecord]) -> list[VersionedRecord]:
+    """Returns the records, or raises ApiError if they would begin or finish the copy of a topic."""
+    if any(isinstance(record, ConfigRecord) and record.name == SOURCE_KEY for record, _ in records):
+        raise ApiError(ErrorCode.INVALID_CONFIG, f"Only `barnabas migrate topics` sets and removes {SOURCE_KEY}.")
     return records
 
 

@@ -125,6 +125,8 @@ class ControllerRequestContext(NamedTuple):
     is_application: bool
     """Whether this is a CreateTopics request from an application. `barnabas.topic.min.replicas` applies only to such
     requests. A client counts as an application unless it has the Alter permission on the cluster."""
+    is_migration: bool
+    """Whether the request comes from `barnabas migrate topics`."""
 
 
 class _DeferredResponse(NamedTuple):
@@ -293,6 +295,7 @@ class Controller:
         charge: Charge = NO_CHARGE,
         *,
         is_application: bool = False,
+        is_migration: bool = False,
     ) -> Reply:
         """Queues a request, and returns a future for its response.
 
@@ -302,7 +305,7 @@ class Controller:
         """
         reply: Reply = asyncio.get_running_loop().create_future()
         if self._is_active:
-            request_context = ControllerRequestContext(version, requester, charge, is_application)
+            request_context = ControllerRequestContext(version, requester, charge, is_application, is_migration)
             self._work.add(self._process_request(request, request_context, reply), lambda: _refuse(reply))
         else:
             _refuse(reply)
@@ -481,6 +484,7 @@ _HANDLERS: Final[Mapping[type[Message], Handler]] = {
         request_context.version,
         request_context.charge,
         is_application=request_context.is_application,
+        is_migration=request_context.is_migration,
     ),
     DeleteTopicsRequest: lambda c, request, request_context: topics.delete_topics(
         c.view, request, request_context.version, request_context.charge
@@ -488,7 +492,9 @@ _HANDLERS: Final[Mapping[type[Message], Handler]] = {
     CreatePartitionsRequest: lambda c, request, request_context: topics.create_partitions(
         c.view, request, c.random, request_context.charge
     ),
-    IncrementalAlterConfigsRequest: lambda c, request, _: configs.incremental_alter_configs(c.view, request),
+    IncrementalAlterConfigsRequest: lambda c, request, request_context: configs.incremental_alter_configs(
+        c.view, request, is_migration=request_context.is_migration
+    ),
     AlterConfigsRequest: lambda c, request, _: configs.alter_configs(c.view, request),
     CreateAclsRequest: lambda c, request, _: acls.create_acls(c.view, request, c.random),
     DeleteAclsRequest: lambda c, request, _: acls.delete_acls(c.view, request),

@@ -23,6 +23,7 @@ from broker.security.required_acls import RequiredAcl, check
 from protocol import apis
 from protocol.acls import CLUSTER_NAME, Operation, ResourceType
 from protocol.errors import ApiError, ErrorCode
+from protocol.extensions.migration_call import MIGRATION_CLIENT_ID
 from protocol.messages.broker_heartbeat import BrokerHeartbeatRequest
 from protocol.schema import Message
 from raft.driver import RaftDriver
@@ -106,7 +107,14 @@ class ControllerRequests:
 
     def _submit(self, request: Message, version: int, origin: Origin, charge: Charge) -> asyncio.Future[Message]:
         is_application = request.SPEC.key == apis.CREATE_TOPICS and not self._is_administrator(origin)
-        decided = self._controller.handle(request, version, origin.principal, charge, is_application=is_application)
+        decided = self._controller.handle(
+            request,
+            version,
+            origin.principal,
+            charge,
+            is_application=is_application,
+            is_migration=origin.client_id == MIGRATION_CLIENT_ID,
+        )
         return audit(request, origin, decided)
 
     def _is_administrator(self, origin: Origin) -> bool:

@@ -20,7 +20,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from broker.controller.configs import ConfigOperation, set_records
+from broker.controller.configs import ConfigOperation, set_records, without_migration
 from broker.controller.event_queue import Steps
 from broker.controller.placement import ReplicaPlacer, default_directory, replication_error
 from broker.controller.view import (
@@ -62,6 +62,7 @@ def create_topics(
     charge: Charge = NO_CHARGE,
     *,
     is_application: bool = False,
+    is_migration: bool = False,
 ) -> Steps[ControllerResult[CreateTopicsResponse]]:
     _check_partition_total(view, request)
     placer = _create_placer(view, random)
@@ -82,7 +83,7 @@ def create_topics(
             result, topic_records = yield from _create_topic(
                 view, topic, random.uuid(), placer, min_replicas, response_configs, charge
             )
-            records += topic_records
+            records += topic_records if is_migration else without_migration(topic_records)
             if folders is not None:
                 folders[topic.name.lower()] = topic.name
         except ApiError as error:

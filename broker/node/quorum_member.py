@@ -50,9 +50,10 @@ from common.peer_errors import PeerErrorLog
 from config.authorizer import super_users
 from config.node_config import NodeConfig
 from credentials.outgoing import Outgoing
+from protocol.extensions.migration_call import MIGRATION_FEATURE
 from protocol.extensions.tags import Tag
 from protocol.extensions.voter_conditions import Conditions
-from protocol.features import supported_features
+from protocol.features import VersionRange, supported_features
 from protocol.ids import OffsetAndEpoch, Uuid
 from raft.driver import RaftDriver
 from raft.events import QuorumConfig
@@ -260,8 +261,9 @@ class QuorumMember:
         )
         self._scrubber = MetadataScrubber(environment, metadata_log, self.raft, self._replace_snapshot)
         if config.is_controller:
+            features = {**supported_features(), MIGRATION_FEATURE: VersionRange(0, 1)}
             self._registrar = ControllerRegistrar(
-                ControllerIdentity(config.node_id, incarnation, endpoints, supported_features()),
+                ControllerIdentity(config.node_id, incarnation, endpoints, features),
                 self.channel,
                 config.controller_quorum_retry_backoff_ms / 1000,
             )

@@ -13,6 +13,7 @@ from broker.api.handlers.context import StatusSources
 from broker.metadata.broker_hosts import list_hosts
 from config.backup_secret import secret_of
 from config.cluster_settings import report_settings
+from config.migration import SOURCE_KEY
 from protocol.extensions import node_status
 from protocol.extensions.broker_backup import SECRET_ID_KEY, UPLOADED_BYTES_KEY
 from protocol.extensions.client_access import ClientAccess
@@ -53,6 +54,7 @@ def broker_sources(node: Node) -> StatusSources:
             _source(node_status.REFUSALS, lambda: node.broker.refusal_monitor.report()),
             _source(node_status.CLUSTER_FILE, node.cluster_file.status),
             _source(node_status.CLIENT_ACCESS, lambda: _describe_client_access(node)),
+            _source(node_status.UNFINISHED_COPIES, lambda: _list_unfinished_copies(node)),
         )
     )
     unmatched = [each.key for each in sources.keys() ^ set(node_status.STATUSES)]
@@ -76,6 +78,11 @@ def _report_settings(node: Node) -> dict[str, str | None]:
 def _list_hosts(node: Node) -> dict[int, str]:
     brokers = node.quorum.cache.image.cluster.brokers.values()
     return list_hosts(brokers, node.broker.services.config.inter_broker_listener_name)
+
+
+def _list_unfinished_copies(node: Node) -> list[str] | None:
+    image = node.quorum.cache.image
+    return sorted(name for name in image.topics.by_name if SOURCE_KEY in image.configs.of_topic(name)) or None
 
 
 def _describe_backup(node: Node) -> dict[str, str] | None:

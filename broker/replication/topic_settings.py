@@ -13,6 +13,7 @@ import msgspec
 from broker.metadata.image import MetadataImage
 from config.definition import ConfigValue, as_int, as_list
 from config.dynamic import ConfigLayers
+from config.migration import SOURCE_KEY
 from config.node_config import NodeConfig
 from config.stored_settings import KEEPING_VALUES
 from config.tiered_topics import copy_lag, is_tiered_and_compacted, local_retention
@@ -93,7 +94,7 @@ def always_synced_topics(config: NodeConfig, image: MetadataImage) -> set[str]:
 def topic_settings(layers: ConfigLayers, overrides: Mapping[str, str]) -> TopicSettings:
     """Resolves a topic's settings from its `overrides`, with the node's configuration for all other keys."""
     values = layers.topic_values(overrides)
-    if layers.effective.barnabas_retention_paused or layers.effective.barnabas_read_only:
+    if layers.effective.barnabas_retention_paused or layers.effective.barnabas_read_only or SOURCE_KEY in overrides:
         values |= {name: KEEPING_VALUES[name] for name in _PAUSED_KEYS}
     if is_tiered_and_compacted(values):
         # Compaction would remove local tombstones while the records that they delete stay in the store.
@@ -125,7 +126,8 @@ def _rules(values: Mapping[str, ConfigValue], node: NodeConfig) -> ValidationRul
         timestamp_after_max_ms=as_int(values["message.timestamp.after.max.ms"]),
         max_decompressed_bytes=node.barnabas_decompressed_batch_max_bytes,
         max_record_bytes=as_int(values["max.decompressed.message.bytes"]),
-        is_read_only=node.barnabas_read_only,
+        is_read_only=node.barnabas_read_only or values[SOURCE_KEY] is not None,
+        is_unfinished_copy=values[SOURCE_KEY] is not None and not node.barnabas_read_only,
     )
 
 

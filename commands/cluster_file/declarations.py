@@ -25,6 +25,7 @@ from commands.schemas.files import read_schema
 from commands.secret_files import read_password
 from config.apply_messages import HISTORY_KEY
 from config.definition import ConfigError, Type, parse_type
+from config.migration import SOURCE_KEY
 from config.restore_keys import GENERATION, READ_ONLY, RESTORE_EPOCH
 from protocol.acls import WILDCARD, Permission
 from protocol.internal_topics import INTERNAL_TOPICS
@@ -44,7 +45,7 @@ USER_KEYS: Final = ("password-env", "password-file", "mechanisms")
 ACL_KEYS: Final = ("allow", "deny", "from")
 STATE_KEYS: Final = frozenset(
     {
-        *(GENERATION, READ_ONLY, HISTORY_KEY),
+        *(GENERATION, READ_ONLY, HISTORY_KEY, SOURCE_KEY),
         *("barnabas.compatible.release", "barnabas.retention.paused", "barnabas.tiered.accept.store"),
         *("leader.replication.throttled.replicas", "follower.replication.throttled.replicas"),
     }

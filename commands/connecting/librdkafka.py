@@ -202,4 +202,6 @@ def why_not_written(error: Any, message: Any) -> RefusedError:
             f"{text}; timestamps are milliseconds since 1970, and the topic limits them with "
             "message.timestamp.before.max.ms and message.timestamp.after.max.ms"
         )
+    elif error.code() == library().KafkaError.POLICY_VIOLATION:
+        text = f"{text}; the topic may be an unfinished copy of `migrate topics`, or in a read-only copy of a backup"
     return RefusedError(error.code(), text, "write", topic=message.topic())

@@ -11,7 +11,8 @@ start/serve#connect-from-another-computer: remote access, expose on the network,
 start/containers: run in Docker, Docker Compose file, Docker image, try it in a container
 start/compatibility: supported clients and Kafka versions, drop-in replacement
 start/migrate: move from Kafka, replace an existing Kafka cluster
-start/migrate#from-a-managed-cluster: mirror or replicate topics to another cluster, Confluent Cloud, MSK, Aiven
+start/migrate#from-a-managed-cluster: mirror or replicate topics to another cluster
+start/migrate-topics: Confluent Cloud, MSK, Aiven, Redpanda, copy topics and keep offsets
 develop/clients: connect my application, client library, producer and consumer example code, SDK, publish and subscribe from my code, C#, .NET, Rust, PHP, Ruby
 develop/clients#confluent-kafka: Python producer and consumer, send and receive messages in Python
 develop/clients#java: Java producer and consumer, Kotlin, Scala, Maven, Gradle

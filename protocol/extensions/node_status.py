@@ -25,6 +25,7 @@ from protocol.extensions.gateway_status import GATEWAY_ERROR_KEY
 from protocol.extensions.hosts_status import HOSTS_KEY
 from protocol.extensions.later_kinds import downgrade_refusals
 from protocol.extensions.log_recovery import RECOVERY_STATUS_KEY, RecoveryStatus
+from protocol.extensions.migration_call import COPIES_STATUS_KEY
 from protocol.extensions.node_health import HEALTH_STATUS_KEY, HealthStatus
 from protocol.extensions.refusals import REFUSALS_KEY, Refusal
 from protocol.extensions.replica_differences import DIFFERENCES_KEY, ReplicaDifference
@@ -253,6 +254,13 @@ SETTINGS: Final = Status(
     overflow=Overflow.REFUSE,
     is_for_doctor=False,
 )
+UNFINISHED_COPIES: Final = Status(
+    COPIES_STATUS_KEY,
+    list[str],
+    "the topics that are [unfinished copies](../start/migrate-topics.md)",
+    access=Access.DESCRIBE_CONFIGS,
+    overflow=Overflow.DROP_LAST_ROWS,
+)
 STATUSES: Final[tuple[Status[Any], ...]] = (
     BACKUP,
     SHARED_DISK,
@@ -271,6 +279,7 @@ STATUSES: Final[tuple[Status[Any], ...]] = (
     CLUSTER_FILE,
     CLIENT_ACCESS,
     SETTINGS,
+    UNFINISHED_COPIES,
 )
 
 DEAD_LETTER_RULES: Final = Status(

@@ -18,6 +18,7 @@ from broker.metadata.encoded import EncodedResponse, encode_response
 from broker.network.server.login_steps import refuse_login
 from protocol import apis
 from protocol.errors import ApiError, ErrorCode
+from protocol.extensions.migration_call import MIGRATION_CLIENT_ID
 from protocol.features import supported_features
 from protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 
@@ -25,6 +26,7 @@ _TELEMETRY: Final = (apis.GET_TELEMETRY_SUBSCRIPTIONS, apis.PUSH_TELEMETRY)
 """The API keys for client metrics (KIP-714). If the node exposes no metrics, these APIs are not advertised, so that
 clients do not start pushing metrics.
 """
+_PRIVATE_CLIENT_IDS: Final = (apis.PRIVATE_CLIENT_ID, MIGRATION_CLIENT_ID)
 _SOFTWARE: Final = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?")
 
 ApiRanges = tuple[tuple[int, int, int], ...]
@@ -50,7 +52,7 @@ def handle(request: ApiVersionsRequest, context: AnyContext) -> HandlerResult:
     if isinstance(node, NodeServices):
         is_for_backup = node.backup is not None and context.client_id == apis.BACKUP_CLIENT_ID
         is_for_series = node.config.barnabas_series_interval_ms > 0 and context.client_id == apis.SERIES_CLIENT_ID
-        has_private_api = is_for_backup or is_for_series or context.client_id == apis.PRIVATE_CLIENT_ID
+        has_private_api = is_for_backup or is_for_series or context.client_id in _PRIVATE_CLIENT_IDS
     else:
         has_private_api = request.client_software_name == apis.NODE_SOFTWARE
     served = (*node.apis, BACKUP_API.advertised) if has_private_api else node.apis

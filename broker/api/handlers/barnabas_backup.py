@@ -24,7 +24,15 @@ ReadSeries calls do not need that permission, so they must fit within this size.
 
 _Handler = Callable[[NodeServices, bytes], Awaitable[bytes]]
 
+
+def _append_to_copies(node: NodeServices, call: bytes) -> Awaitable[bytes]:
+    from broker.api.handlers.append_to_copies import handle_call  # only needed during a migration
+
+    return handle_call(node, call)
+
+
 _HANDLERS: Final[dict[str, _Handler]] = {
+    "AppendToCopies": _append_to_copies,
     "CompareReplicas": lambda node, call: node.comparison.handle(call),
     "RecopyLog": lambda node, call: node.requested_copies.handle(call, has_backup=node.backup is not None),
 }

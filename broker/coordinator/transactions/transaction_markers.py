@@ -110,6 +110,9 @@ class TransactionMarkers:
             finish(ErrorCode.INVALID_REQUEST)  # The marker is of no transaction. Kafka fails on it.
         elif partition.topic == GROUP_METADATA_TOPIC:
             self._complete_offsets(marker, partition.partition, finish)
+        elif replica.settings.rules.is_unfinished_copy:
+            # The transaction's records were rejected, and its marker would take an offset of the source's records.
+            finish(ErrorCode.NONE if replica.state.is_leader else ErrorCode.NOT_LEADER_OR_FOLLOWER)
         else:
             self._append(marker, replica, writing, finish)
 

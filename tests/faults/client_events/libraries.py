@@ -33,9 +33,10 @@ class Library(NamedTuple):
         return self.build_command(self.name, program)
 
 
-def _build(name, *line):
+def build_program(source_folder, *line):
     """Runs the command in a cached copy of a program's folder, once for each version of its files."""
-    sources = sorted(path for path in (PROGRAMS / name).iterdir() if path.is_file())
+    name = source_folder.name
+    sources = sorted(path for path in source_folder.iterdir() if path.is_file())
     digest = hashlib.sha256(b"".join(map(Path.read_bytes, sources))).hexdigest()[:16]
     folder = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / f"barnabas/clients/{name}-{digest}"
     needs_tool(shutil.which(line[0]) is not None, line[0])
@@ -60,12 +61,12 @@ def _python(name, program):
 
 
 def _go(name, program):
-    folder = _build("go", "go", "build", *GO_FLAGS, "-o", "main")
+    folder = build_program(PROGRAMS / "go", "go", "build", *GO_FLAGS, "-o", "main")
     return [str(folder / "main"), *([] if program == "application" else [program]), name]
 
 
 def kafkajs_folder():
-    return _build("kafkajs", "npm", "ci", "--ignore-scripts", "--no-audit")
+    return build_program(PROGRAMS / "kafkajs", "npm", "ci", "--ignore-scripts", "--no-audit")
 
 
 def _node(_, program):

@@ -90,6 +90,7 @@ NOT_SHOWN = {
     "log.cleaner.threads": _OF_PASSES,
     "min.cleanable.dirty.ratio": _CHOICE,
     "min.compaction.lag.ms": _CHOICE,
+    "barnabas.migration.source": "only one command may set it: tests/unit/commands/migration",
     "internal.segment.bytes": "as segment.bytes, for tests",
     "follower.replication.throttled.replicas": "one node follows nobody: tests/unit/broker/replication",
     "leader.replication.throttled.replicas": "nobody follows one node: tests/unit/broker/replication",

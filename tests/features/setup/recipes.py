@@ -21,7 +21,7 @@ def read_rows(operator, name, command):
 def read_orders(operator, name=FIRST):
     rows = read_rows(operator, name, "consume shop.orders -e")
     assert rows
-    return sorted(json.dumps({**row, "offset": None}) for row in rows)
+    return sorted(map(json.dumps, rows))
 
 
 def await_backup(operator, name=FIRST):
@@ -39,7 +39,7 @@ def bring_back_deleted_topic(operator):
     orders = read_orders(operator)
     await_backup(operator)
     operator.run(FIRST, "sudo barnabas topic delete shop.orders --yes")
-    find, restore, serve, describe, copy = map(textwrap.dedent, blocks("fix/restore", "A deleted topic", "sh"))
+    find, restore, serve, copy = map(textwrap.dedent, blocks("fix/restore", "A deleted topic", "sh"))
     points = operator.await_output(FIRST, find, "shop.orders").splitlines()
     [deletion] = [json.loads(line)["point"] for line in points if "shop.orders" in line]
     output = operator.run(FIRST, restore.replace("811", str(deletion - 1)))
@@ -50,7 +50,7 @@ def bring_back_deleted_topic(operator):
         sudo {printed} --override metrics.port=-1 > rescue.log 2>&1 & node=$!
         trap 'sudo bash -c "kill -9 -- -$node"; wait $node || true' EXIT
         until grep -q 'Server started' rescue.log; do test -d /proc/$node || ! cat rescue.log || exit; sleep 0.2; done
-        {describe}{copy}"""
+        {copy}"""
     operator.run(FIRST, script.replace("9192", str(free_range(1)[0])))
     operator.run(FIRST, "sudo rm -r rescue")
     assert read_orders(operator) == orders

@@ -12,6 +12,7 @@ import pytest
 
 from config.definition import ConfigKey, Effect, UpdateMode
 from config.keys import BROKER_KEYS, GROUP_KEYS, OWN_KEYS, TOPIC_KEYS
+from config.migration import SOURCE_KEY
 from tests.kafka.conformance.brokers import Pair
 from tests.kafka.conformance.cases import ALL, ENDS, LAST, Case, Cases
 from tests.kafka.conformance.client import Client
@@ -371,7 +372,8 @@ def judged(b: Client, kind: int, name: str, key: ConfigKey) -> None:
 def every_key_of_a_topic(b: Client, v: int) -> None:
     name, _ = b.create()
     for key in TOPIC_KEYS.values():
-        judged(b, TOPIC, name, key)
+        if key.name != SOURCE_KEY:
+            judged(b, TOPIC, name, key)
 
 
 @cases("IncrementalAlterConfigs", LAST)

@@ -8,6 +8,7 @@ import pytest
 
 from broker.node.saturation import LevelHistory
 from broker.replication.log_reporter import LogReporter
+from config.migration import SOURCE_KEY
 from protocol.acls import ANONYMOUS, CLUSTER_NAME, Operation, Permission, ResourceType
 from protocol.errors import ErrorCode
 from protocol.extensions.apply_status import ApplyState, ApplyStatus
@@ -17,6 +18,7 @@ from protocol.extensions.refusals import RefusalKey, RefusalKind
 from protocol.extensions.safeguards import Reason
 from protocol.extensions.saturation_status import Saturation
 from protocol.messages.create_acls import CreateAclsRequest, CreateAclsResponse
+from protocol.messages.create_topics import CreateTopicsRequest
 from protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResponse
 from tests.unit.broker.tiering.tiered_cluster import TieredCluster
 
@@ -53,6 +55,7 @@ OUTCOMES = {
     "barnabas.differences.status": (NO, NO, NO, ALL, ALL),
     "barnabas.forecast.status": (NO, NO, NO, ALL, ALL),
     "barnabas.health.status": (NO, ALL, ALL, ALL, ALL),
+    "barnabas.migration.status": (NO, NO, NO, ALL, ALL),
     "barnabas.refusals.status": (NO, NO, NO, PART, ALL),
     "barnabas.saturation.status": (NO, NO, NO, PART, ALL),
     "barnabas.scrub.start.0": (NO, NO, NO, NO, ALL),
@@ -97,6 +100,9 @@ async def fill_statuses(cluster):
     await cluster.create()
     await cluster.write_remote(1)
     node = cluster.machines[0].node
+    copy = CreateTopicsRequest.CreatableTopic(name="copy", num_partitions=1, replication_factor=1)
+    copy.configs = [CreateTopicsRequest.CreatableTopicConfig(name=SOURCE_KEY, value="source")]
+    await node.quorum.controller.handle(CreateTopicsRequest(topics=[copy]), 7, is_migration=True)
     node.cluster_file.update(ApplyStatus(broker=1, state=ApplyState.FAILED, file=DETAIL, reason=DETAIL))
     node.broker.refusals.add(RefusalKey(RefusalKind.JOBS_DROPPED, group=DETAIL))
     node.broker.replicas.safeguards.update(Reason.STRAY_LOG, "folder", "why")

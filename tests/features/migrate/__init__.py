@@ -1,0 +1,1 @@
+"""`barnabas migrate topics`, between real nodes and from other implementations."""

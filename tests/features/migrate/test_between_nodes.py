@@ -1,0 +1,179 @@
+"""Copies between two real nodes, and what the destination's other features make of a copy."""
+
+import json
+
+import pytest
+import yaml
+
+from client.addresses import parse_addresses
+from client.client import Client
+from client.share_consumer import ShareConsumer
+from client.share_groups import alter_start_offsets
+from commands.migration import activity
+from config.migration import SOURCE_KEY
+from protocol.ids import TopicPartition
+from protocol.records.batch import iter_batches
+from tests.features.migrate.applications import CODECS, commit, read_commits, read_details, write_transactions
+from tests.support.compacted_logs import QUICK_CLEANER, segments_of
+from tests.support.kafka_commands import Commands
+from tests.support.librdkafka import create_topic, produce
+from tests.support.node import BarnabasNode, running_node
+from tests.support.ports import free_ports
+from tests.support.releases import PREVIOUS_RELEASE, build_checkout
+from tests.support.tiering import QUICK_TIERING, wait_until_remote
+from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.extended
+
+
+@pytest.fixture(autouse=True)
+def _short_pause(monkeypatch):
+    monkeypatch.setattr(activity, "QUIET_S", 0.0)
+
+
+@pytest.fixture(scope="module")
+def old(tmp_path_factory):
+    settings = {"log.retention.hours": "1000", "transaction.state.log.num.partitions": "1"}
+    with running_node(tmp_path_factory.mktemp("old"), settings) as node:
+        yield node
+
+
+@pytest.fixture(scope="module")
+def new(tmp_path_factory):
+    store = {"barnabas.tiered.url": f"file://{tmp_path_factory.mktemp('store')}"}
+    with running_node(tmp_path_factory.mktemp("new"), QUICK_CLEANER | QUICK_TIERING | store) as node:
+        yield node
+
+
+def migrate(old, new, words):
+    return Commands(new.bootstrap).rows(f"migrate topics {words} --from {old.bootstrap}")
+
+
+def test_a_topic_moves_with_its_groups(old, new):
+    commands = Commands(new.bootstrap)
+    create_topic(old.bootstrap, "orders", 2, {"segment.ms": "999999", "message.timestamp.type": "LogAppendTime"})
+    for codec in CODECS:
+        write_transactions(old.bootstrap, "orders", codec, partitions=2, codec=codec)
+    Commands(old.bootstrap).text("topic trim orders --before 3 --yes")
+    commit(old.bootstrap, "billing", "orders", [15, 40])
+    (plan,) = migrate(old, new, "orders --dry-run")
+    assert (plan["action"], plan["left_out"]) == ("create", ["segment.ms=999999"])
+    assert plan["settings"]["retention.ms"] == "3600000000" and "orders" not in commands.text("topic list")
+
+    assert migrate(old, new, "orders")[0]["records"] == 194
+    assert read_details(new.bootstrap, "orders", 2) == read_details(old.bootstrap, "orders", 2)
+    assert "an unfinished copy" in commands.refusal("produce orders early")
+    assert SOURCE_KEY not in yaml.safe_load(commands.text("export --no-schemas"))["topics"]["orders"]["config"]
+    findings = {each["kind"]: each["severity"] for each in commands.rows("doctor")}
+    assert findings["copy-unfinished"] == "note"
+
+    new.kill()
+    new.check_files()
+    new.start()
+    Commands(old.bootstrap).text("topic alter orders -p 3")
+    write_transactions(old.bootstrap, "orders", "later", partitions=3)
+    assert migrate(old, new, "orders --finish")[0]["state"] == "writable"
+    assert migrate(old, new, "orders --check")[0]["records"] == 234
+    assert read_commits(new.bootstrap, "billing", "orders", 2) == [(15, "note", None), (40, "note", None)]
+    # This producer gets an id that the source's writer had.
+    added = produce(new.bootstrap, "orders", [b"a", b"b", b"c"], {"enable.idempotence": True}, values_at_once=1)
+    found = read_details(new.bootstrap, "orders", 3)
+    assert [each for each in found if each[4] not in added] == read_details(old.bootstrap, "orders", 3)
+    assert len(found) == 237 and "copy-unfinished" not in commands.text("doctor")
+
+
+def test_the_cleaner_removes_the_markers_only_after_the_finish(old, new):
+    commands = Commands(new.bootstrap)
+    create_topic(old.bootstrap, "table", 1, {"cleanup.policy": "compact"})
+    quick = "-c internal.segment.bytes=1500 -c min.cleanable.dirty.ratio=0 -c delete.retention.ms=0"
+    commands.text(f"topic create table {quick}")
+    write_transactions(old.bootstrap, "table", "a")
+    write_transactions(old.bootstrap, "table", "b")
+    migrate(old, new, "table")
+    before = read_details(old.bootstrap, "table")
+    assert read_details(new.bootstrap, "table") == before
+    migrate(old, new, "table --finish")
+
+    def count_markers():
+        produce(new.bootstrap, "table", [bytes(1400)])  # Only new segments make the cleaner run again.
+        try:
+            return sum(
+                each.is_control for path in segments_of(new.data, "table") for each in iter_batches(path.read_bytes())
+            )
+        except FileNotFoundError:
+            return -1
+
+    wait_until(lambda: count_markers() == 0, "the markers have expired")
+    latest = {each[3]: each for each in before}
+    kept = [each for each in read_details(new.bootstrap, "table") if each[4] not in (None, bytes(1400))]
+    assert kept == sorted(each for each in latest.values() if each[4] is not None)
+    migrate(old, new, "table --check")
+
+
+def test_markers_are_tiered_and_skipped_by_a_queue(old, new):
+    create_topic(old.bootstrap, "jobs")
+    write_transactions(old.bootstrap, "jobs", "a", count=40)
+    with Client(parse_addresses(old.bootstrap)) as client:
+        alter_start_offsets(client, "workers", {TopicPartition("jobs", 0): 30})
+    tiered = "-c remote.storage.enable=true -c local.retention.ms=1 -c internal.segment.bytes=1500"
+    Commands(new.bootstrap).text(f"topic create jobs {tiered}")
+    migrate(old, new, "jobs --finish")
+    expected = read_details(old.bootstrap, "jobs")
+    with Client(parse_addresses(new.bootstrap)) as client:
+        worker, offsets = ShareConsumer(client, "workers", ["jobs"]), []
+
+        def has_all():
+            for each in worker.poll(0.2, 500):
+                acquired = {offset for run in each.runs for offset in range(run.first_offset, run.last_offset + 1)}
+                batches = (batch for batch in iter_batches(each.data) if not batch.is_control)
+                offsets.extend(one.offset for batch in batches for one in batch.records() if one.offset in acquired)
+            return expected[-1][1] in offsets
+
+        wait_until(has_all, "the queue has delivered the last job")
+        worker.close()
+    assert offsets == [each[1] for each in expected[30:]]
+    wait_until_remote(new.bootstrap, "jobs", 82)
+    assert read_details(new.bootstrap, "jobs") == expected
+
+
+def test_a_mistake_gets_a_clear_error_before_anything_is_created(old, new, tmp_path):
+    commands = Commands(new.bootstrap)
+    create_topic(old.bootstrap, "clicks")
+    (tmp_path / "quick").write_text("default.api.timeout.ms=300\n")
+    (tmp_path / "login").write_text(
+        "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config="
+        'org.apache.kafka.common.security.plain.PlainLoginModule required username="a" password="b";\n'
+    )
+    nowhere = f"127.0.0.1:{free_ports(1)[0]}"
+    for words, message in {
+        f"clicks --from {nowhere} --from-config {tmp_path}/quick": f"Cannot read the source {nowhere}",
+        f"clicks --from {old.bootstrap} --from-config {tmp_path}/login": f"Cannot read the source {old.bootstrap}",
+        f"clicks --from {old.bootstrap} --from-config {tmp_path}/missing": "missing",
+        f"clicks clicsk --from {old.bootstrap}": "did you mean clicks",
+        f"clicks x* --from {old.bootstrap}": "No topic matches x*",
+        f"clicks --from {new.bootstrap}": "The source is the destination itself",
+    }.items():
+        assert message in commands.refusal(f"migrate topics {words}")
+    assert "clicks" not in commands.text("topic list")
+
+
+@pytest.mark.long
+def test_the_previous_release_is_no_destination_but_opens_a_finished_copy(old, tmp_path):
+    create_topic(old.bootstrap, "history")
+    write_transactions(old.bootstrap, "history", "a")
+    node = BarnabasNode(tmp_path)
+    current, node.checkout = node.checkout, build_checkout(PREVIOUS_RELEASE)
+    previous = node.checkout
+    try:
+        refusal = Commands(node.start().bootstrap).refusal(f"migrate topics history --from {old.bootstrap}")
+        assert "runs Apache Kafka or an older release" in refusal
+        node.checkout = current
+        node.restart()
+        migrate(old, node, "history --finish")
+        node.checkout = previous
+        node.restart()
+        assert read_details(node.bootstrap, "history") == read_details(old.bootstrap, "history")
+        produce(node.bootstrap, "history", [b"more"])
+        assert not [json.dumps(each) for each in Commands(node.bootstrap).rows("doctor") if each["severity"] != "note"]
+    finally:
+        node.kill()

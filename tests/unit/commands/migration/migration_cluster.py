@@ -1,0 +1,98 @@
+"""A destination in virtual time, with a `RandomSource`."""
+
+import random
+from unittest.mock import patch
+
+from client.client import Client
+from protocol.ids import TopicPartition
+from protocol.records.batch import iter_batches
+from tests.faults.simulation.power_cluster import DURABLE, PowerCluster
+from tests.support.virtual_commands import run_command
+from tests.unit.commands.migration.random_source import HOST, RandomSource
+
+
+class KilledError(BaseException):
+    pass
+
+
+class MigrationCluster(PowerCluster):
+    def __init__(self, size=1, settings=None, *, seed=0):
+        defaults = {"default.replication.factor": str(size), "log.retention.check.interval.ms": "5000"}
+        super().__init__(size, DURABLE | defaults | (settings or {}), seed=seed)
+        self.source = RandomSource(random.Random(seed), self.clock.wall_ms)
+        self.loop.steps_max = 20_000_000
+
+    async def migrate(self, *options, patterns=("*",), killed_after=None):
+        """Returns None if the command is killed, which happens after that many responses of the destination."""
+        ask_at, count = Client.ask_at, 0
+
+        def ask_unless_killed(*arguments, **named):
+            nonlocal count
+            if count == killed_after:
+                raise KilledError
+            count += 1
+            return ask_at(*arguments, **named)
+
+        with (
+            patch("commands.migration.command.open_client", self.source.new_client),
+            patch("commands.migration.migration.Migration.read_clock_ms", staticmethod(self.clock.wall_ms)),
+            patch.object(Client, "ask_at", ask_unless_killed),
+        ):
+            try:
+                return await run_command(self, "migrate", "topics", *patterns, "--from", f"{HOST}:1", *options)
+            except KilledError:
+                return None
+
+    async def succeed(self, *options, **named):
+        done = await self.migrate(*options, **named)
+        assert done.code == 0, done.stderr
+        return done
+
+    async def fail(self, *options, **named):
+        done = await self.migrate(*options, **named)
+        assert done.code == 1, done
+        return done.stderr
+
+    def settings_of(self, topic):
+        return self.controller.node.quorum.cache.image.configs.of_topic(topic)
+
+    def logs_of(self, topic, number=0):
+        return [node.broker.replicas.find(topic, number).log for node in self.running]
+
+    def assert_copied(self, name):
+        """Compares every replica with the model, without the command's own comparison."""
+        topic = self.source.topics[name]
+        for number, source in enumerate(topic.logs):
+            for log in self.logs_of(name, number):
+                where = TopicPartition(name, number), log
+                batches = read_batches(log)
+                records = read_records(log)
+                assert log.log_end_offset == source.stable_end and log.log_start_offset <= source.start, where
+                assert not any(each.has_producer_id for each in batches), where
+                assert not batches or batches[-1].records_count, where
+                assert all(source.history.get(each.offset) == each for each in records), where
+                kept = [each for each in records if each.offset >= source.start]
+                assert {each.offset for each in source.committed()} <= {each.offset for each in kept}, where
+                if "compact" in topic.settings["cleanup.policy"]:
+                    assert latest_values(kept) == latest_values(source.committed()), where
+                elif not topic.has_gaps:
+                    assert [each.offset for each in records] == sorted(
+                        offset for offset in source.history if offset >= log.log_start_offset
+                    ), where
+                for batch in batches:
+                    assert all(each.timestamp <= batch.max_timestamp for each in batch.records()), where
+                assert log.missing is None and not log.needs_repair, where
+
+
+def read_batches(log):
+    data = b"".join(bytes(each.file().pread(each.size, 0)) for each in log.segments if each.size)
+    return [each for each in iter_batches(data) if each.next_offset > log.log_start_offset]
+
+
+def read_records(log):
+    data = (each for each in read_batches(log) if not each.is_control)
+    return [record for each in data for record in each.records() if record.offset >= log.log_start_offset]
+
+
+def latest_values(records):
+    return {key: value for key, value in {each.key: each.value for each in records}.items() if value is not None}
