@@ -8,6 +8,7 @@ returns fewer bytes. On the event loop, use `read_nowait`. If that returns None,
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from copy import copy
 from typing import TYPE_CHECKING
 
 from protocol.errors import StorageError
@@ -63,6 +64,11 @@ class LogSlice:
         self.number = number
         self.directory = directory
         self.suspect = suspect
+
+    def prefix(self, size: int) -> LogSlice:
+        shorter = copy(self)
+        shorter.size = min(size, self.size)
+        return shorter
 
     def read_nowait(self) -> Buffer | None:
         """Returns the bytes, or None if reading them would have to wait for the disk."""

@@ -223,7 +223,8 @@ class ReadableLog:
         """A fast path of `read` for the active segment. It needs the C extension.
 
         Returns the file, position and size of the records, and their bytes if the size is at most `copied_max`. Returns
-        None if `start_offset` is in another segment or in an empty batch, or if the read would block.
+        None if `start_offset` is in another segment, if its batch may have no further record, or if the read would
+        block.
         """
         segment = self.segments[-1]
         file, positions = segment.warm_file(), segment.positions

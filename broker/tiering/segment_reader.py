@@ -22,9 +22,10 @@ from protocol.records.batch import (
     RecordBatch,
     read_batch,
 )
+from protocol.records.compression import DEFAULT_MAX_DECOMPRESSED_BYTES, DecompressionLimitError
 from protocol.records.record import NO_TIMESTAMP
 from protocol.wire import Buffer
-from storage.empty_batches import has_no_records
+from storage.empty_batches import ends_before, has_no_records, may_end_before
 from storage.offset_index import OffsetIndex
 from storage.remote.errors import CorruptObjectError, LocalFileError
 from storage.remote.segment_metadata import RemoteSegment
@@ -76,7 +77,7 @@ class SegmentReader:
         return SegmentReader(self._segment, self._blocks, OffsetIndex(self._segment.start_offset), self._executor)
 
     async def read(self, offset: int, max_bytes: int, end_offset: int) -> RemoteSlice | None:
-        """Reads whole batches, starting with the first one that has records and ends at or after `offset`. Returns None
+        """Reads whole batches, starting with the first one that has a record at or after `offset`. Returns None
         if the segment has no such batch. `storage/empty_batches.py` says why the others are skipped.
 
         The read waits only for the first batch to be downloaded. Further batches are included if they are cached and
@@ -84,7 +85,7 @@ class SegmentReader:
         """
         # A read that finds nothing cached may be a single lookup, so only the next one downloads ahead.
         is_sequential = self._blocks.cached(self._index.lookup(offset) // self._blocks.block_bytes) is not None
-        first = await self._skip_empty_batches(await self._find(offset))
+        first = await self._skip_empty_batches(await self._find(offset), offset)
         if first is None:
             return None
         if first.last_offset >= end_offset:
@@ -143,14 +144,24 @@ class SegmentReader:
             position = batch.end
         return largest
 
-    async def _skip_empty_batches(self, batch: _Batch | None) -> _Batch | None:
-        """Returns the first batch from `batch` on that has records or is damaged, or None if there is none."""
-        while batch is not None and batch.end - batch.position == HEADER_BYTES:
-            self._release_before(batch.position)
-            if not has_no_records(await self._read(batch.position, batch.end)):
-                break
+    async def _skip_empty_batches(self, batch: _Batch | None, offset: int) -> _Batch | None:
+        """Returns the first batch from `batch` on that has a record from `offset` on or is damaged, or else None."""
+        while batch is not None and await self._is_empty_from(batch, offset):
+            self._release_before(batch.end)
             batch = await self._batch_at(batch.end) if batch.end < self._blocks.size else None
         return batch
+
+    async def _is_empty_from(self, batch: _Batch, offset: int) -> bool:
+        header_end = batch.position + HEADER_BYTES
+        if batch.end == header_end:
+            return has_no_records(await self._read(batch.position, batch.end))
+        if batch.base_offset >= offset or not may_end_before(await self._read(batch.position, header_end), offset):
+            return False
+        data = await self._read(batch.position, batch.end)
+        try:
+            return await self._executor.run(ends_before, data, offset, DEFAULT_MAX_DECOMPRESSED_BYTES)
+        except DecompressionLimitError:
+            return False
 
     async def _find(self, offset: int) -> _Batch | None:
         position = await self._search_start(offset)

@@ -17,7 +17,7 @@ from __future__ import annotations
 
 from typing import Final
 
-EDITION: Final = 17
+EDITION: Final = 18
 """The version of the C extension's interface, used to detect a stale build.
 
 Increase this number, here and in module.c, when a function of the extension is changed or added.

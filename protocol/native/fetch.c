@@ -67,7 +67,8 @@ static PyObject *read_fetch(PyObject *Py_UNUSED(module), PyObject *object)
 
 PyDoc_STRVAR(skip_batches_doc,
              "skip_batches(data, offset, size_max) -> how many bytes of batches lie before the one that has the offset. -1 if they\n"
-             "are unusual, or if that one is the first and is empty, has more than size_max bytes or begins after the offset.");
+             "are unusual, or if that one is the first and has more than size_max bytes, begins after the offset, or may have\n"
+             "no record from the offset on.");
 
 /* The data starts with a batch, and may end within one. */
 static PyObject *skip_batches(PyObject *Py_UNUSED(module), PyObject *args)
@@ -83,7 +84,8 @@ static PyObject *skip_batches(PyObject *Py_UNUSED(module), PyObject *args)
         long long size = (long long)batch.length + BATCH_PREFIX_BYTES;
         int has_offset = (int64_t)((uint64_t)batch.base_offset + (uint64_t)batch.last_offset_delta) >= offset;
         /* A damaged index can lead too far. */
-        int is_unusable = size == BATCH_HEADER_BYTES || size > size_max || batch.base_offset > offset;
+        int is_unusable = size > size_max || batch.base_offset > offset ||
+                          (int64_t)((uint64_t)batch.base_offset + (uint64_t)batch.count) <= offset;
         if (batch.magic != 2 || size < BATCH_HEADER_BYTES || (has_offset && at == 0 && is_unusable)) {
             skipped = -1;
             break;

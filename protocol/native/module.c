@@ -106,7 +106,7 @@ static PyMethodDef methods[] = {
 };
 
 /* __init__.py checks this number. Increase it when a function is changed or added. */
-enum { EDITION = 17 };
+enum { EDITION = 18 };
 
 static int initialize_module(PyObject *module)
 {

@@ -25,7 +25,7 @@ def random_shape(random, timestamp):
     parts, offset = [], 0
     for _ in range(random.randint(2, 14)):
         end = offset + random.randint(1, 3)
-        kind = random.choice(["data", "large", "empty", "empty", "empty", "aborted", "roll", "roll"])
+        kind = random.choice(["data", "large", "shortened", "empty", "empty", "empty", "aborted", "roll", "roll"])
         if kind == "roll":
             parts += [ROLL] if parts and parts[-1] is not ROLL else []
             continue
@@ -39,6 +39,10 @@ def random_shape(random, timestamp):
                 ),
             ]
             end += 1
+        elif kind == "shortened":
+            last_offset, codec = end + random.randrange(3), random.randrange(2)
+            parts.append(data_batch(offset, end, timestamp=timestamp, last_offset=last_offset, compression=codec))
+            end = last_offset + 1
         elif kind == "empty":
             parts.append(empty_batch(offset, end, timestamp=timestamp))
         else:
@@ -58,6 +62,6 @@ def write_shape(log, parts, now_ms=1):
 def first_for_consumer(parts, offset, end_offset):
     """Returns the batch with which the response to a consumer must begin."""
     for batch in iter_batches(b"".join(filter(None, parts))):
-        if batch.records_count and offset < batch.next_offset <= end_offset:
+        if batch.next_offset <= end_offset and any(each.offset >= offset for each in batch.records()):
             return bytes(batch.buffer)
     return build_marker_without_producer(end_offset - 1, partition_leader_epoch=0)

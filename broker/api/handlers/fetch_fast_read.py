@@ -99,8 +99,8 @@ def _read_older(
     """
     try:
         found = log.read(offset, max_bytes, max_offset=end_offset, min_one_batch=False, wait=False)
-        if found.file is None or found.first_batch_size == HEADER_BYTES:
-            return None  # The general path skips empty batches.
+        if found.file is None or found.first_batch_size == HEADER_BYTES or found.first_offset < offset:
+            return None  # The general path skips a batch that has no record from the offset on.
         if is_committed and log.aborted_in(found, offset, wait=False):
             return None
         return found.file, found.position, found.size, found.read_nowait() if found.size <= COPIED_BYTES_MAX else None

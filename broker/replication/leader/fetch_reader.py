@@ -424,7 +424,7 @@ def _read(
     else:
         offset = requested.fetch_offset
         found = log.read(offset, max_bytes, max_offset=end_offset, min_one_batch=min_one_batch, wait=wait)
-        if found.first_batch_size == HEADER_BYTES and params.replica_id == CONSUMER_ID:
+        if (found.first_batch_size == HEADER_BYTES or found.first_offset < offset) and params.replica_id == CONSUMER_ID:
             found = read_records(log, offset, max_bytes, max_offset=end_offset, min_one_batch=min_one_batch, wait=wait)
         size = found.size
         if found.first_offset > offset and not size:

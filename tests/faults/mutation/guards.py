@@ -32,7 +32,10 @@ GUARDS = [
     ),
     (
         ["storage/test_empty_batches.py"],
-        _of("storage.empty_batches", "read_records", "_find_end_of_empty_batches", "has_no_records"),
+        [
+            *_of("storage.empty_batches", "read_records", "_find_end_of_empty_batches", "_find_end_of_read_batch"),
+            *_of("storage.empty_batches", "_check_end", "ends_before", "has_no_records"),
+        ],
     ),
     (["storage/test_producer_gaps.py"], _of("storage.producer_state", "ProducerState.remove_others")),
     (["broker/metadata/test_idle_end.py"], _of("broker.metadata.idle_end", "is_idle_end", "_changes_nothing")),
@@ -303,8 +306,8 @@ UNOBSERVABLE = {
     "SegmentDeleter._abandoned: not self._is_abandoned(key, replica) -> False": "It is checked again after the wait.",
     "RemoteParts._apply: replica.state.is_leader -> True": _CHECKED_AGAIN,
     "RemoteParts._apply: part.start_offset > log.log_start_offset -> True": _CHECKED_AGAIN,
+    "read_records: found.first_offset < offset -> True": _SHORTCUT,
     "read_records: True -> True": "It is the condition of an endless loop.",
-    "SegmentReader._skip_empty_batches: batch.end - batch.position == HEADER_BYTES -> True": _SHORTCUT,
     "SegmentReader._search_start: not position -> False": _SHORTCUT,
     "is_undelivered_vote: not isinstance(response, VoteResponse) -> False": "None names no partition either.",
     "find_oldest: header.is_full -> False": "A full point is its own base.",

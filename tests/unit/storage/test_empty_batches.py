@@ -3,9 +3,17 @@
 import pytest
 
 from protocol.records.batch import ATTRIBUTES_POSITION, HEADER_BYTES, MAGIC_POSITION
+from protocol.records.builder import build_batch
 from protocol.records.crc import crc32c
+from protocol.records.record import Record
 from storage.damage.holes import Defect, Evidence, HoleError
-from storage.empty_batches import STEP_BYTES, STEPS_WITHOUT_WAIT, has_no_records, read_records
+from storage.empty_batches import (
+    DECODED_BYTES_WITHOUT_WAIT,
+    STEP_BYTES,
+    STEPS_WITHOUT_WAIT,
+    has_no_records,
+    read_records,
+)
 from storage.log_config import LogConfig
 from storage.log_slice import LogSlice
 from tests.support.legacy_messages import message
@@ -132,3 +140,42 @@ def test_the_fast_paths_never_begin_at_an_empty_batch(rest):
         assert log.read_recent(5, 1000, end_offset, 1000) is None
         log.close(1)
         log = open_log(log.files, clean_shutdown=True)
+
+
+def shortened(**fields):
+    """Compaction has left the offsets 5 and 7 of 5 to 9."""
+    records = [Record(each, 1, b"key", fields.pop("value", b"value")) for each in (5, 7)]
+    return build_batch(records, last_offset=9, partition_leader_epoch=0, **fields)
+
+
+@pytest.mark.parametrize("wait", [True, False])
+@pytest.mark.parametrize("compression", [0, 1])
+@pytest.mark.parametrize("between", [[], [ROLL]])
+def test_a_batch_whose_last_records_are_gone_is_skipped_once_it_is_read(between, compression, wait):
+    log = log_of(FIRST, shortened(compression=compression), *between, LAST)
+    assert [read(log, each, 1, wait=wait)[0] for each in range(4, 11)] == [0, 5, 5, 5, 10, 10, 10]
+    assert read(log, 8, max_offset=10, wait=wait) == (10, b"")
+    assert log.read_recent(8, 1000, 15, 1000) is None
+
+
+@pytest.mark.parametrize("compression", [0, 1])
+def test_a_large_one_is_not_decoded_on_the_event_loop(compression):
+    log = log_of(FIRST, shortened(compression=compression, value=bytes(DECODED_BYTES_WITHOUT_WAIT)), LAST)
+    assert read(log, 6, 1, wait=False)[0] == 5
+    with pytest.raises(BlockingIOError):
+        read(log, 8, wait=False)
+    assert read(log, 8) == (10, LAST)
+
+
+@pytest.mark.parametrize("problem", ["checksum", "records", "size"])
+def test_one_that_cannot_be_decoded_is_sent(problem, monkeypatch):
+    data = bytearray(shortened(compression=problem == "size"))
+    log = log_of(FIRST, bytes(data), LAST)
+    if problem == "size":
+        monkeypatch.setattr("storage.empty_batches.DEFAULT_MAX_DECOMPRESSED_BYTES", 1)
+    else:
+        data[-2 if problem == "checksum" else HEADER_BYTES] ^= 64
+        if problem == "records":
+            data[MAGIC_POSITION + 1 : ATTRIBUTES_POSITION] = crc32c(data[ATTRIBUTES_POSITION:]).to_bytes(4)
+        log.active.file().pwritev([data], len(FIRST))
+    assert read(log, 8)[0] == 5
