@@ -8,6 +8,7 @@ from protocol.ids import TopicPartition
 from protocol.messages.consumer_protocol import ConsumerProtocolSubscription as Subscription
 from protocol.versioned import encode_versioned
 from tests.unit.broker.coordinator.groups.bench import SESSION_MS, T0, now, started
+from tests.unit.broker.coordinator.groups.consumer.member import Member
 from tests.unit.broker.coordinator.groups.test_stale_commits import create, delete, join
 
 
@@ -134,6 +135,24 @@ async def test_epoch_0_stays_suspect_if_a_member_has_kept_partitions_with_anothe
     generation_id = now(bench.join(member_id, protocols=[("stream", encode_versioned(kept, 3))])).generation_id
     now(bench.sync(member_id, generation_id))
     bench.commit({T0: 12}, member_id, generation_id, leader_epoch=0)
+    assert bench.offsets() == {T0: 5}
+
+
+async def test_epoch_0_stays_suspect_with_assign():
+    bench, (member_id, _) = await lose_records(commits=1, offset=3)
+    bench.time.pass_ms(1)
+    bench.leave((join(bench, "t", member_id=member_id)[0], None))
+    bench.commit({T0: 12}, leader_epoch=0)
+    assert bench.offsets() == {T0: 5}
+
+
+async def test_epoch_0_stays_suspect_with_the_consumer_protocol():
+    bench, (member_id, _) = await lose_records(commits=1, offset=3)
+    bench.leave((member_id, None))
+    bench.time.pass_ms(1)
+    member = Member(bench, "a", "t")
+    member.heartbeat()
+    bench.commit({T0: 12}, "a", member.epoch, leader_epoch=0)
     assert bench.offsets() == {T0: 5}
 
 

@@ -7,7 +7,7 @@ from broker.coordinator.groups.stale_commits import DEFAULT_START_MS
 from protocol.errors import ErrorCode
 from protocol.messages.consumer_protocol import ConsumerProtocolAssignment
 from protocol.versioned import encode_versioned
-from tests.unit.broker.coordinator.groups.bench import DELAY_MS, T0, U0, consumer, now, started, subscription
+from tests.unit.broker.coordinator.groups.bench import DELAY_MS, PARTITION, T0, U0, consumer, now, started, subscription
 from tests.unit.broker.coordinator.groups.consumer.member import Member
 from tests.unit.broker.coordinator.groups.test_deleted_topics import create_again, id_of
 
@@ -76,9 +76,10 @@ async def test_deletion_and_creation_in_one_metadata_update():
 
 
 @pytest.mark.parametrize("fails_over", [False, True])
-async def test_the_rebalance_waits_for_all_deleted_topics(fails_over):
+@pytest.mark.parametrize("version", [0, 3])
+async def test_the_rebalance_waits_for_all_deleted_topics(fails_over, version):
     bench = await started()
-    member = join(bench, "t", "u", "v")
+    member = join(bench, "t", "u", "v", version=version)
     delete(bench, "t")
     delete(bench, "v")
     if fails_over:
@@ -116,6 +117,51 @@ async def test_a_new_coordinator_accepts_an_unreadable_assignment():
     delete(bench, "t")
     await bench.fail_over()
     assert bench.heartbeat(member_id, generation_id) == ErrorCode.NONE
+
+
+@pytest.mark.parametrize(
+    ("assignor", "expected"), [("range", ErrorCode.NONE), ("cooperative-sticky", ErrorCode.REBALANCE_IN_PROGRESS)]
+)
+async def test_a_group_without_commits_and_with_an_unreadable_assignment_may_have_positions(assignor, expected, caplog):
+    bench = await started()
+    (member_id,), generation_id = bench.stable(protocols=[(assignor, subscription("t", "u", version=3))])
+    delete(bench, "t")
+    create(bench, "t")
+    assert bench.heartbeat(member_id, generation_id) == expected
+    assert "ERROR" not in caplog.text
+
+
+@pytest.mark.parametrize("is_assigned", [False, True])
+async def test_a_rebalance_in_progress_is_not_disturbed(is_assigned, caplog):
+    bench = await started()
+    if is_assigned:
+        join(bench, "t")
+    bench.join_known(protocols=consumer("t", "u"))
+    bench.time.pass_ms(DELAY_MS)
+    before = bench.group().state, bench.group().last_rebalance
+    delete(bench, "t")
+    create(bench, "t")
+    assert (bench.group().state, bench.group().last_rebalance) == before
+    assert "ERROR" not in caplog.text
+
+
+async def test_that_a_group_commits_is_stored_once_and_only_if_its_own_topic_is_deleted():
+    bench = await started()
+    bench.commit({T0: 9}, *join(bench, "t", "u", "v"))
+    counts = [bench.log.partition(PARTITION).end_offset]
+    for name in ("t1", "u", "v"):
+        delete(bench, name)
+        counts.append(bench.log.partition(PARTITION).end_offset)
+    assert [each - counts[0] for each in counts[1:]] == [0, 1, 1]
+
+
+async def test_no_epoch_is_proof_if_the_deleted_epochs_are_forgotten_or_the_partition_is_missing():
+    bench = await started()
+    assert not bench.image.topics.list_raised_epochs("t", 0)
+    delete(bench, "t")
+    assert not bench.image.topics.list_raised_epochs("t", 0)
+    create(bench, "t")
+    assert [list(bench.image.topics.list_raised_epochs("t", index)) for index in (2, 3)] == [[1], []]
 
 
 async def test_another_topic_makes_no_group_rebalance():

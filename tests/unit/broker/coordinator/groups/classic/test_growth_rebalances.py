@@ -9,6 +9,7 @@ from protocol.messages.consumer_protocol import ConsumerProtocolSubscription as 
 from protocol.versioned import encode_versioned
 from tests.unit.broker.coordinator.groups.bench import DELAY_MS, consumer, now, started, subscription
 from tests.unit.broker.coordinator.groups.classic.test_outdated_assignments import ALL, assignment
+from tests.unit.broker.coordinator.groups.test_transactional_offsets import ADD, FixedVerifier, request_of
 
 SESSION_MS = 1_800_000
 ALL_OF_T = {("t", index): 7 for index in ALL}
@@ -132,12 +133,19 @@ async def test_a_group_gets_neither_a_rebalance_nor_offsets_until_it_commits(res
     ],
 )
 async def test_a_group_without_commits_is_rebalanced_if_it_loses_no_position(assignors, assigned, expected):
-    group = Group(
-        await started(), assignment(t=assigned), [(name, subscription("t")) for name in assignors], has_restarted=False
-    )
+    protocols = [(name, subscription("t", version=3)) for name in assignors]
+    group = Group(await started(), assignment(t=assigned), protocols, has_restarted=False)
     await group.bench.fail_over()
     group.grow("t", 4)
     assert group.rebalances_within(LEADER_WAIT_MS + CHECK_INTERVAL_MS) is expected
+
+
+async def test_a_commit_in_an_open_transaction_counts():
+    group = Group(await started(), assignment(t=ALL))
+    request = request_of(ALL_OF_T, group.member_id, group.generation_id)
+    now(group.bench.coordinator.commit_transactional_offsets(request, ADD, FixedVerifier()))
+    group.grow("t", 4)
+    assert group.rebalances_within(2 * CHECK_INTERVAL_MS)
 
 
 @pytest.mark.parametrize(("other", "expected"), [("u", False), ("late", True)])

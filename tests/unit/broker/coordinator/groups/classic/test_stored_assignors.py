@@ -95,5 +95,8 @@ async def test_the_value_is_in_kafkas_format_and_the_header_is_small():
 
 
 async def test_a_group_with_one_assignor_has_no_header():
-    bench, _ = await start_reloaded(STICKY)
+    bench, ids = await start_reloaded(STICKY)
+    assert not find_last_record(bench).headers
+    bench.leave((ids[0], "i0"))
+    bench.join(instance_id="i1", protocols=STICKY)
     assert not find_last_record(bench).headers

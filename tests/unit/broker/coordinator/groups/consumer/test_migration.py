@@ -10,7 +10,7 @@ from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 from protocol.messages.consumer_protocol import ConsumerProtocolAssignment
 from protocol.versioned import encode_versioned
-from tests.unit.broker.coordinator.groups.bench import GROUP, REBALANCE_MS, T0, Bench, now, started
+from tests.unit.broker.coordinator.groups.bench import GROUP, REBALANCE_MS, T0, Bench, now, started, subscription
 from tests.unit.broker.coordinator.groups.consumer.classic_consumer import ClassicConsumer
 from tests.unit.broker.coordinator.groups.consumer.member import Member, described
 
@@ -145,6 +145,25 @@ async def test_a_group_of_classic_members_stays_a_consumer_group_if_it_has_to() 
     assert not bench.commit_error({("t", 0): 1}, old.member_id, old.generation_id)
     go_on(bench, [old])
     assert old.count == 5
+
+
+@pytest.mark.parametrize(
+    ("assignor", "topic", "expected"),
+    [("range", "t", False), ("cooperative-sticky", "t", True), ("range", "late", True)],
+)
+async def test_classic_members_without_commits_rejoin_for_new_partitions_if_they_lose_nothing(
+    assignor, topic, expected
+) -> None:
+    bench = await started(may_downgrade=False)
+    member, options = Member(bench, "a", "u"), {"instance_id": "i", "protocols": [(assignor, subscription(topic))]}
+    member.heartbeat()
+    member_id = now(bench.join(**options)).member_id
+    member.leave()
+    bench.time.pass_ms(2000)
+    epoch = now(bench.join(member_id, **options)).generation_id
+    assert not bench.heartbeat(member_id, epoch)
+    bench.create_topic(topic, 5)
+    assert (bench.heartbeat(member_id, epoch) == ErrorCode.REBALANCE_IN_PROGRESS) is expected
 
 
 async def test_classic_members_have_their_own_errors() -> None:
