@@ -45,6 +45,16 @@ def find_node_states(snapshot: Snapshot) -> NodeStates:
     return NodeStates(frozenset((listed | voters) - down), frozenset(down))
 
 
+def lacks_majority(snapshot: Snapshot) -> bool:
+    """Whether the cluster cannot change its metadata. A leader that has lost its majority responds for some seconds."""
+    if snapshot.no_quorum or snapshot.quorum is None:
+        return bool(snapshot.no_quorum)
+    voters = {each.id for each in snapshot.quorum.voters}
+    # The leader's broker can be fenced while its controller runs.
+    down = voters & find_node_states(snapshot).down - {snapshot.quorum.leader}
+    return 0 < len(voters) <= 2 * len(down)
+
+
 def list_replica_holders(snapshot: Snapshot) -> set[int]:
     return {broker for topic in snapshot.topics for each in topic.partitions for broker in each.replicas}
 

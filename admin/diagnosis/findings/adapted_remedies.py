@@ -9,6 +9,7 @@ import re
 from typing import Final
 
 from admin.diagnosis import kinds
+from admin.diagnosis.down_nodes import lacks_majority
 from admin.diagnosis.finding import Finding
 from admin.diagnosis.findings.node_remedies import SHOW_JOURNAL, START_SERVICE, advise_start, advise_start_services
 from admin.diagnosis.remedy import INDENT, advise, join_steps, name_placeholders, withhold_commands
@@ -39,8 +40,10 @@ _NEEDS_QUORUM: Final = re.compile(
 
 def adapt_remedy(finding: Finding, snapshot: Snapshot) -> Finding:
     remedy, last_resort = _choose_remedy(finding, snapshot), finding.last_resort
-    if snapshot.no_quorum:
-        remedy = withhold_commands(remedy, _NEEDS_QUORUM, "This must wait until the controllers have a leader")
+    if _NEEDS_QUORUM.search(f"{remedy}\n{last_resort}") and lacks_majority(snapshot):
+        remedy = withhold_commands(
+            remedy, _NEEDS_QUORUM, "This must wait until more than half of the controllers are up"
+        )
         last_resort = "" if _NEEDS_QUORUM.search(last_resort) else last_resort
     return finding._replace(remedy=adapt_to_folders(name_placeholders(remedy), snapshot), last_resort=last_resort)
 

@@ -9,7 +9,7 @@ import shlex
 from collections.abc import Sequence
 from typing import Final
 
-from admin.diagnosis.down_nodes import find_host, find_voter_host, has_no_duties, name_nodes
+from admin.diagnosis.down_nodes import find_host, find_voter_host, has_no_duties, lacks_majority, name_nodes
 from admin.diagnosis.finding import some
 from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.remedy import advise, join_steps
@@ -52,7 +52,7 @@ def advise_down_nodes(snapshot: Snapshot, nodes: Sequence[int], last_resorts: Se
 
 def advise_replacement(snapshot: Snapshot, node: int) -> str:
     """Returns what to do if a fenced broker never comes back. Without a quorum, nothing can replace or remove it."""
-    if snapshot.no_quorum:
+    if lacks_majority(snapshot):
         return ""
     if has_no_duties(snapshot, node):
         return advise(f"if node {node} is no longer needed, unregister it", *_list_unregistrations(snapshot, node))

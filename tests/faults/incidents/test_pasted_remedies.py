@@ -114,7 +114,7 @@ def test_a_cluster_from_init(kind, tmp_path):
         for name in (second, third):
             operator.run(name, "sudo barnabas service stop")
         output = ask("Nodes 2 and 3")
-        assert len(read_printed(output)) == 1, output
+        assert "barnabas join" not in output, output
         paste(output, second, third)
 
         operator.run(third, "sudo barnabas service stop; sudo rm -r /var/lib/barnabas/data")

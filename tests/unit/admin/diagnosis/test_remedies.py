@@ -86,9 +86,13 @@ def without_quorum():
     return snapshot
 
 
+@pytest.mark.parametrize("has_resigned", [False, True])
 @pytest.mark.parametrize("setup", SETUPS)
-def test_two_stopped_nodes_can_only_be_started_and_the_topics_of_the_user_come_first(setup):
-    problems = list_problems(set_up(without_quorum(), setup))
+def test_two_stopped_nodes_can_only_be_started_and_the_topics_of_the_user_come_first(setup, has_resigned):
+    snapshot = set_up(without_quorum(), setup)
+    if not has_resigned:
+        snapshot.quorum, snapshot.no_quorum, snapshot.brokers[0].unknown = healthy().quorum, "", {}
+    problems = list_problems(snapshot)
     assert len([line for each in problems for line in list_commands(each)]) == (0 if setup == "unknown" else 2)
     assert [each.split()[3] for each in problems[0].details if "acks=all" in each] == ["orders", "payments", "refunds"]
     assert "127.0.0.1" not in str(problems)
