@@ -53,6 +53,7 @@ def _other_protocol(size: int) -> str | None:
 class Receiver:
     __slots__ = (
         "_filled",
+        "_foreseen_bytes_max",
         "_frame",
         "_previous_size",
         "_rest",
@@ -65,8 +66,10 @@ class Receiver:
         "max_bytes",
     )
 
-    def __init__(self, scratch: memoryview, max_bytes: int) -> None:
+    def __init__(self, scratch: memoryview, max_bytes: int, foreseen_bytes_max: int = FORESEEN_BYTES_MAX) -> None:
+        """A frame of up to `foreseen_bytes_max` is allocated at once, if the previous one was about as large."""
         self._scratch = scratch
+        self._foreseen_bytes_max = foreseen_bytes_max
         self.max_bytes = max_bytes
         """The maximum size of subsequent frames."""
         self._rest = b""
@@ -132,7 +135,8 @@ class Receiver:
 
     def _grow(self, frame: bytearray, spare_bytes_max: int) -> bytearray | None:
         missing_bytes = self._size - self._filled
-        if self._size <= min(FORESEEN * self._previous_size, FORESEEN_BYTES_MAX) and missing_bytes <= spare_bytes_max:
+        foreseen_bytes = min(FORESEEN * self._previous_size, self._foreseen_bytes_max)
+        if self._size <= foreseen_bytes and missing_bytes <= spare_bytes_max:
             # A fast producer sends one such frame after another. Growing each in steps would copy it, and make
             # malloc return its pages to the kernel and fault them in again.
             whole = bytearray(self._size)

@@ -10,7 +10,8 @@ from contextlib import asynccontextmanager
 import pytest
 
 from broker.environment.environment import SystemClock, SystemRandom
-from broker.network.peer import Peer, PeerSettings, TooManyPendingRequestsError
+from broker.network.peer import SCRATCH_BYTES, Peer, PeerSettings, TooManyPendingRequestsError
+from broker.network.server.receiver import Receiver
 from broker.network.sockets import bind
 from broker.security.listener_security import ListenerSecurity
 from credentials.outgoing import OPEN, Outgoing
@@ -313,3 +314,24 @@ async def test_host_name_verification_can_be_disabled() -> None:
     security = Outgoing("SSL", {**AUTHORITY.trust, "ssl.endpoint.identification.algorithm": ""})
     async with Server().running(tls) as server, peer_of(server, SETTINGS._replace(security=security)) as peer:
         assert isinstance(await peer.send(heartbeat()), HeartbeatResponse)
+
+
+async def test_a_followers_large_responses_are_not_grown_in_steps(server, monkeypatch):
+    size, allocated = 10 << 20, set()  # The default of replica.fetch.response.max.bytes.
+    unknown_tag = b"\x01\x63\x80\x80\x80\x05" + bytes(size)
+    server.heartbeats = (4, 4)
+    # The generation of each heartbeat is its correlation id.
+    server.answer = lambda request: frame(request.generation_id.to_bytes(4) + b"\0", bytes(6) + unknown_tag)
+    received = Receiver.received
+
+    def record_allocation(receiver, count):
+        allocated.add(receiver.allocated_bytes)
+        return received(receiver, count)
+
+    monkeypatch.setattr(Receiver, "received", record_allocation)
+    async with peer_of(server) as peer:
+        await ask(peer, 2)
+        assert any(SCRATCH_BYTES < each < size for each in allocated), "the first one grows only as its bytes arrive"
+        allocated.clear()
+        await ask(peer, 3)
+    assert min(each for each in allocated if each > SCRATCH_BYTES) > size
