@@ -13,7 +13,7 @@ PACKAGES := admin barnabas broker client commands common config credentials fsck
 
 .PHONY: help setup setup-test run cluster check format test test-all long unit conformance conformance-table secured-table tools-table crash sim
 .PHONY: kafka-tests bench stalls soak soak-kills soak-secured soak-transactions ecosystem kerberos bridge docs wheel wheels compose-test
-.PHONY: bench-backup tiering-kafka bench-tiering
+.PHONY: bench-backup bench-operations tiering-kafka bench-tiering
 .PHONY: site ci ci-long test-macos lock audit package release publish-containers publish-packages
 .PHONY: rehearse ci-rehearse pull-images
 .PHONY: bench-capacity bench-distance bench-fleet bench-groups churn directories zookeeper discovery pythons oldest-libraries fuzz mutants
@@ -183,6 +183,9 @@ bench-distance: setup
 
 bench-fleet: setup
 	$(BIN)/python -m bench.fleet --write $(FLEET)
+
+bench-operations: setup
+	$(BIN)/python -m bench.operations --write $(OPERATIONS)
 
 churn: setup
 	$(BIN)/python -m bench.churn $(CHURN)

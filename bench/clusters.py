@@ -1,4 +1,4 @@
-"""Three combined nodes of Barnabas or of Apache Kafka, started from the same properties, with defaults otherwise."""
+"""Nodes of Barnabas or of Apache Kafka, started from the same properties, with defaults otherwise."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from bench.servers import LASTING_COMPILERS
 from tests.support import cluster
 from tests.support.apache_kafka import MEASURED
 from tests.support.kafka_peer import kafka_libs
-from tests.support.launcher import ServerProcess, is_listening
+from tests.support.launcher import ROOT, ServerProcess, is_listening
 from tests.support.netns import Network
 
 JVM = ("-Xms512m", "-Xmx512m", *MEASURED, LASTING_COMPILERS)
@@ -68,15 +68,18 @@ class Cluster(cluster.Cluster):
         *,
         jvm: Sequence[str] = JVM,
         properties: Mapping[str, str] | None = None,
+        roles: Sequence[str] = (cluster.COMBINED,) * 3,
+        checkout: Path = ROOT,
     ) -> None:
         """`name` is one of SERVERS."""
         if name not in SERVERS:
             raise ValueError(f"{name} is not one of {', '.join(SERVERS)}")
-        super().__init__(directory, properties=properties, network=network)
+        super().__init__(directory, roles, properties=properties, network=network)
         self.name = name
         self.jvm = jvm
         for node in self.nodes.values():
             node.is_kafka = name == "kafka"
+            node.checkout = checkout
 
     @property
     def replicas(self) -> int:

@@ -35,6 +35,7 @@ from typing import Final, NamedTuple
 from confluent_kafka.cimpl import NewTopic
 
 from bench.clusters import SERVERS, Cluster, Node
+from bench.pages import ROOT
 from bench.results import median_and_spread
 from bench.servers import cpu_clock_s, wait_until_answering
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
@@ -170,14 +171,20 @@ def create_topics(cluster: Cluster, partitions: int) -> None:
         created.result(DEADLINE_S)
 
 
-def measure_on(name: str, protocol: str, members: int, rounds: int, rows: Sequence[str]) -> dict[str, list[Figures]]:
+def measure_on(
+    name: str, protocol: str, members: int, rounds: int, rows: Sequence[str], checkout: Path = ROOT
+) -> dict[str, list[Figures]]:
+    _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     with tempfile.TemporaryDirectory(prefix="barnabas-bench-") as directory:
-        cluster = Cluster(name, Path(directory), properties=PROPERTIES)
+        cluster = Cluster(name, Path(directory), properties=PROPERTIES, checkout=checkout)
+        gc.disable()  # A collection would count as a wait of the members.
         try:
             cluster.start()
             create_topics(cluster, 2 * members)
             return asyncio.run(measure(cluster, protocol, members, rounds, rows))
         finally:
+            gc.enable()
             cluster.kill()
 
 
@@ -191,9 +198,6 @@ def main() -> None:
     parser.add_argument("--growth", action="store_true", help="Barnabas beside itself at a tenth of the size")
     options = parser.parse_args()
     options.rows = options.rows or USUAL_ROWS[options.protocol]
-    _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
-    gc.disable()  # A collection would count as a wait of the members.
     names = [options.only] if options.only else list(SERVERS)
     runs = [(name, options.members) for name in names]
     if options.growth:

@@ -84,6 +84,11 @@ class Side(NamedTuple):
     load: Load
 
 
+def fill(client: Client, server: Server, load: Load, topic: str) -> None:
+    client.do("create", server.bootstrap, topic, load.partitions, 1)
+    client.do("produce", server.bootstrap, topic, load.records, load.size, 1)
+
+
 def one_round(client: Client, server: Server, load: Load, topic: str, group: str) -> Figures:
     locks = [f"share.partition.max.record.locks={load.slow_every}"] if load.slow_every else []
     client.do("configure", server.bootstrap, "GROUP", group, "share.auto.offset.reset=earliest", *locks)
@@ -97,8 +102,7 @@ def one_round(client: Client, server: Server, load: Load, topic: str, group: str
 def measure(client: Client, sides: Sequence[Side], topic: str, options: argparse.Namespace) -> None:
     """Prints a row with each figure of each side, and their ratio."""
     for server, load in sides:
-        client.do("create", server.bootstrap, topic, load.partitions, 1)
-        client.do("produce", server.bootstrap, topic, load.records, load.size, 1)
+        fill(client, server, load, topic)
     numbers = range(options.warm_up + options.rounds)
     rounds = [[one_round(client, *side, topic, f"{topic}-{number}") for side in sides] for number in numbers]
     cells = [sides[0].load.name]

@@ -136,6 +136,11 @@ class Benchmark:
         self.wait_for(topic, EARLIEST_LOCAL, records)
         time.sleep(0.5)  # The files are deleted after a delay.
 
+    def read(self, topic: str, records: int) -> None:
+        offset = 0
+        while offset < records:
+            offset = self.connection.fetch(topic, offset)
+
     def processes(self) -> list[psutil.Process]:
         own = psutil.Process(self.server.pid)
         return [own, *own.children()]
@@ -153,9 +158,7 @@ class Benchmark:
             self.copy(topic, records)
         self.remove_local(topic, records)
         with self.cpu_per_gb("read_cpu_s_per_gb", size):
-            offset = 0
-            while offset < records:
-                offset = self.connection.fetch(topic, offset)
+            self.read(topic, records)
 
     def run_cold_round(self, topic: str) -> None:
         records = self.fill(topic, COLD_SEGMENTS, COLD_SEGMENT_BYTES)

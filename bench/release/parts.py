@@ -15,6 +15,7 @@ from bench.comparison import BARNABAS, CONTROL, PREVIOUS, ByServer
 from bench.fleet import figures, page
 from bench.fleet.load import build_clients
 from bench.fleet.scenarios import MANY_PARTITIONS, Plan, Server, by_figure, measure_steady, select_publishable, steady
+from bench.operations.scenarios import SCENARIOS, measure
 from bench.pages import ROOT
 from bench.peers import Checkouts
 from bench.release.commands import measure_commands
@@ -26,6 +27,7 @@ Rows = Mapping[str, ByServer]
 
 PARTITIONS_TRAFFIC: Final = 0.05
 """The share of the fleet's traffic at which two cores sustain five nodes with 20,000 partitions each."""
+OPERATIONS_SCALE: Final = 0.25
 _WITHOUT_BACKUP: Final = {
     BARNABAS: "barnabas without a backup",
     CONTROL: "barnabas without a backup",
@@ -92,6 +94,17 @@ def commands(run: Run) -> Rows:
     return measure_commands(run.directory, run.checkouts, run.rounds or 3, run.scale)
 
 
+def operations(run: Run) -> Rows:
+    """The time for topics, restarts, a recovery, compaction and replicas, at a quarter of their published size."""
+    rows: dict[str, ByServer] = {}
+    for scenario in SCENARIOS.values():
+        if scenario.is_short:
+            scenario = scenario._replace(warm_up=min(scenario.warm_up, 1))  # There is no JVM.
+            measured = measure(scenario, run.checkouts, run.rounds or 4, OPERATIONS_SCALE * run.scale, run.directory)
+            rows |= {f"{name}, s": rounds for name, rounds in measured.items()}
+    return rows
+
+
 def partitions(run: Run) -> Rows:
     """The CPU time of the backup and the watcher with 20,000 mostly idle partitions."""
     servers = {name: Server(checkout) for name, checkout in run.checkouts.items()}
@@ -117,5 +130,5 @@ def list_background_costs(columns: Mapping[str, Rounds]) -> Rows:
 
 
 PARTS: Final[Mapping[str, Callable[[Run], Rows]]] = {
-    part.__name__: part for part in (start, commands, fleet, capacity, partitions)
+    part.__name__: part for part in (start, commands, operations, fleet, capacity, partitions)
 }

@@ -1,0 +1,60 @@
+"""Stores the measured operations, and generates their sections of the manual."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from pathlib import Path
+from typing import Final
+
+from bench.comparison import BARNABAS, KAFKA, ByServer, compare
+from bench.operations.scenarios import SCENARIOS, Rows
+from bench.pages import NOT_MEASURED, PERFORMANCE, ROOT, Section, wrap
+from bench.results import Conditions, Results, describe_conditions, median_and_spread, server_title
+
+DATA: Final = Path("bench/operations.json")
+"""Relative to the repository's root."""
+
+
+def publish(scenario: str, conditions: Conditions, rows: Rows, root: Path = ROOT) -> None:
+    results = Results(root / DATA)
+    servers = next(iter(rows.values()))
+    results.put(scenario, conditions, {server: {row: rows[row][server] for row in rows} for server in servers})
+    results.save()
+    for section in sections(results):
+        section.write(root)
+
+
+def sections(results: Results) -> list[Section]:
+    measured = [name for name in SCENARIOS if name in results]
+    rows: dict[str, ByServer] = {
+        row: {server: rounds[row] for server, rounds in results.measured(name).items()}
+        for name in measured
+        for row in results.figures(name, BARNABAS)
+    }
+    table = conditions = NOT_MEASURED
+    if measured:
+        each = [results.conditions(name) for name in measured]
+        table, conditions = _format_table(rows, server_title(KAFKA, map(asdict, each))), describe_conditions(each)
+    return [
+        Section(PERFORMANCE, "operations", table, conditions),
+        Section(PERFORMANCE, "slower operations", wrap(_describe_slower(rows, len(measured) == len(SCENARIOS)))),
+    ]
+
+
+def _format_table(rows: dict[str, ByServer], kafka_title: str) -> str:
+    lines = [f"| seconds to | Barnabas | {kafka_title} | ratio |", "|---|---:|---:|---:|"]
+    for row, rounds in rows.items():
+        cells = median_and_spread(rounds[BARNABAS]), median_and_spread(rounds[KAFKA]), compare(rounds, KAFKA).format()
+        lines.append(f"| {row} | {' | '.join(cells)} |")
+    if not all(compare(rounds, KAFKA).is_publishable for rounds in rows.values()):
+        lines += ["", "A dash means that the rounds were too noisy for a ratio."]
+    return "\n".join(lines)
+
+
+def _describe_slower(rows: dict[str, ByServer], is_complete: bool) -> str:
+    """Also names a row that is too noisy for a ratio, so that noise cannot hide it."""
+    slower = [row for row, rounds in rows.items() if compare(rounds, KAFKA).ratio.value > 1]
+    sentences = [f"Apache Kafka took less time to {'; '.join(slower)}."] if slower else []
+    if not is_complete:
+        sentences.append("Apache Kafka may also be faster at operations that have not been measured.")
+    return " ".join(sentences) or "Apache Kafka was faster at none of the [operations](#operations)."
