@@ -38,6 +38,7 @@ pytestmark = pytest.mark.long
 PAGE = "start/migrate-topics"
 FAR_START = 5_000_000_000
 TOPICS = {"orders": 2, "table": 1, "stamped": 1, "far": 1, "bulk": 3}
+READ_BY_ALL = "orders", "far"
 SLOW_S = 300
 
 
@@ -89,7 +90,8 @@ class System:
 
     def write(self, name, codec):
         for topic in ("orders", "table", "stamped", "far"):
-            write_transactions(self.kafka.bootstrap, topic, f"{topic}-{name}", partitions=TOPICS[topic], codec=codec)
+            used = "gzip" if topic in READ_BY_ALL and codec != "none" else codec  # KafkaJS has no other codec.
+            write_transactions(self.kafka.bootstrap, topic, f"{topic}-{name}", partitions=TOPICS[topic], codec=used)
         self.write_lines(self.kafka.bootstrap, name)
 
     def write_lines(self, bootstrap, name, settings=None):
@@ -174,7 +176,7 @@ def bring_back_deleted_topic(node, backup, topic):
 def read_with_all_libraries(folder, bootstrap, expected):
     for library in LIBRARIES:
         application = Application(library)
-        application.topics = "orders", "far"
+        application.topics = READ_BY_ALL
         application.start(bootstrap, folder)
         try:
             wait_until(
@@ -293,5 +295,5 @@ def test_a_running_system_moves_with_equal_offsets(tmp_path):
         stack.callback(restored.kill)
         restored.start()
         assert {topic: read_details(restored.bootstrap, topic, count) for topic, count in TOPICS.items()} == after
-        values = {each[4].decode() for topic in ("orders", "far") for each in after[topic]}
+        values = {each[4].decode() for topic in READ_BY_ALL for each in after[topic]}
         read_with_all_libraries(tmp_path, restored.bootstrap, values)
