@@ -7,17 +7,20 @@ from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
 from commands.migration.activity import Bounds
-from commands.migration.checker import Checker, compare_tail
+from commands.migration.checker import Checker, compare_tail, find_last_records
 from commands.migration.comparison import Comparison, Side
 from commands.migration.migration import Migration
 from commands.migration.plan import Action, TopicPlan, advise_starting_over
 from commands.migration.settings import describe_deviations
+from common.times import time_text
 
 
 class Checked(NamedTuple):
     records: Counter[str]
     uncopied: Counter[str]
     """The offsets that the source has got since the last run."""
+    unverified: set[str]
+    """The finished topics whose problem is only that late records at the source cannot be ruled out."""
 
 
 def review(migration: Migration) -> None:
@@ -59,10 +62,35 @@ def check(migration: Migration) -> Checked:
             migration.problems[name] = f"the copy differs ({text}). {advise_starting_over(name)}"
         else:
             migration.problems[name] = f"it differs ({text}). Check whether a producer still writes to the source"
+    unverified = _find_unverified(migration)
+    for name, timestamp in unverified.items():
+        migration.problems[name] = (
+            "the source's last records cannot be compared, because retention or compaction has removed those offsets "
+            f"here. The newest has the time {time_text(timestamp) or 'unknown'}. If that is after the finish, a "
+            "producer has written to the source since"
+        )
     records: Counter[str] = Counter()
     for each in comparisons:
         records[each.partition.topic] += 0 if each.is_repetition else each.records_count
-    return Checked(records, uncopied)
+    return Checked(records, uncopied, {*unverified})
+
+
+def _find_unverified(migration: Migration) -> dict[str, int]:
+    """Returns the finished topics that lack one of the source's last records, each with the latest such timestamp.
+
+    Nothing stores where a copy was finished, and applications write to the following offsets. So a record that reached
+    the source later shows only while this cluster still has its own record at that offset.
+    """
+    keys = migration.list_existing(migration.select(Action.FINISHED))
+    sources, copies = migration.source.read_bounds(keys), migration.destination.read_bounds(keys)
+    last = find_last_records(
+        migration.source, {key: range(each.start, each.stable_end) for key, each in sources.items()}
+    )
+    wanted = {key: range(max(each.offset, copies[key].start), each.offset + 1) for key, each in last.items()}
+    newest: dict[str, int] = {}
+    for key in last.keys() - find_last_records(migration.destination, wanted).keys():
+        newest[key.topic] = max(last[key].timestamp, newest.get(key.topic, last[key].timestamp))
+    return newest
 
 
 def _compare(

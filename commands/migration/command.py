@@ -128,13 +128,14 @@ def _show_plan(migration: Migration, skipped: list[str], form: OutputFormat) -> 
 
 
 def _check(migration: Migration, form: OutputFormat) -> str:
-    records, uncopied = check(migration)
+    records, uncopied, unverified = check(migration)
+    states = dict.fromkeys(migration.problems, "differs") | dict.fromkeys(unverified, "unverified")
     rows = [
         {
             **_describe(plan),
             "records": records[name],
             "uncopied_offsets": uncopied[name],
-            "state": "differs" if name in migration.problems else "equal",
+            "state": states.get(name, "equal"),
         }
         for name, plan in migration.plans.items()
     ]

@@ -76,7 +76,7 @@ class Comparison:
     def compare(self, source: Fetched, copy: Fetched) -> None:
         """Advances as far as both fetches reach. Neither may begin after `position`. Raises DecodeError."""
         end = min(next_offset(source), next_offset(copy), self.end)
-        originals, copies = _read_records(source, self.position, end), _read_records(copy, self.position, end)
+        originals, copies = read_records(source, self.position, end), read_records(copy, self.position, end)
         original, copied = next(originals, None), next(copies, None)
         while self.difference is None and (original or copied):
             if original is not None and copied is not None and original.offset == copied.offset:
@@ -103,7 +103,7 @@ class Comparison:
             if batch.base_offset > expected or batch.records_count <= batch.last_offset_delta:
                 self._with_later_gaps.add(side)
             expected = batch.next_offset
-        for record in _read_records(fetched, fetched.start, expected):
+        for record in read_records(fetched, fetched.start, expected):
             self._explain(record)
 
     def conclude(self) -> None:
@@ -154,7 +154,7 @@ class Comparison:
                 keys.pop(_hash(record.key), None)
 
 
-def _read_records(fetched: Fetched, start: int, end: int) -> Iterator[Record]:
+def read_records(fetched: Fetched, start: int, end: int) -> Iterator[Record]:
     for batch in batches_of(fetched):
         if batch.base_offset >= end:
             return

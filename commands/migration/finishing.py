@@ -16,9 +16,9 @@ from commands.migration import activity
 from commands.migration.activity import Activity, Bounds, GroupState
 from commands.migration.cluster import SourceError
 from commands.migration.copying import copy_topics
-from commands.migration.groups import commit_groups, drop_known, find_running, read_groups
+from commands.migration.groups import commit_groups, drop_known, find_running, read_groups, read_positions
 from commands.migration.migration import Migration
-from commands.migration.plan import Action
+from commands.migration.plan import Action, advise_starting_over
 from commands.migration.settings import RETENTION_BYTES, RETENTION_MS
 from common.listing import some_of
 from protocol.ids import TopicPartition
@@ -42,6 +42,7 @@ def _observe(migration: Migration) -> Activity:
 
 def finish(migration: Migration, *, is_forced: bool) -> dict[str, GroupState] | None:
     """Returns the groups whose offsets were copied, or None if a topic has a problem."""
+    _review_finished_groups(migration)
     if migration.problems:
         return None
     # The groups are read before the last records, so that no offset is beyond a snapshot's end.
@@ -60,9 +61,36 @@ def finish(migration: Migration, *, is_forced: bool) -> dict[str, GroupState] | 
         _require_quiet([*activity.find_users(observed), *activity.find_changes(before, observed)])
         _require_complete(migration, observed.bounds)
     groups = _copy_groups(migration, observed.groups, is_forced=is_forced)
+    _follow_starts(migration, observed.bounds)
     warn_of_retention(migration, observed.groups)
     migration.destination.make_writable([each.name for each in migration.copied])
     return groups
+
+
+def _review_finished_groups(migration: Migration) -> None:
+    """Reports the writable topics in which a group has advanced at the source, as after a rehearsal.
+
+    Their offsets are never copied again, because applications may already use them here.
+    """
+    if not (names := [each.name for each in migration.select(Action.FINISHED)]):
+        return
+    groups, _ = read_groups(migration.source, names)
+    for name, known in read_positions(migration.destination.client, groups).items():
+        for key, position in groups[name].positions.items():
+            if key not in known or known[key].offset < position.offset:
+                migration.problems[key.topic] = (
+                    f"it is already finished, but group {name} is further at the source than here. If applications "
+                    f"use the topic here, leave it out with --exclude. {advise_starting_over(key.topic)}"
+                )
+
+
+def _follow_starts(migration: Migration, sources: Mapping[TopicPartition, Bounds]) -> None:
+    """Deletes from the copies what the source has deleted meanwhile, so that purged records do not come back."""
+    copies = migration.destination.read_ends(migration.partitions_of(migration.copied))
+    starts = {key: min(sources[key].start, each.end_offset) for key, each in copies.items()}
+    migration.destination.raise_starts(
+        {key: start for key, start in starts.items() if start > copies[key].start_offset}
+    )
 
 
 def _require_complete(migration: Migration, sources: Mapping[TopicPartition, Bounds]) -> None:
@@ -94,6 +122,13 @@ def _copy_groups(migration: Migration, groups: Mapping[str, GroupState], *, is_f
         wanted = {
             name: _clamp(group, {key: each.end_offset for key, each in ends.items()}) for name, group in wanted.items()
         }
+    copied = {each.name for each in migration.copied}
+    for name, known in read_positions(client, wanted).items():
+        if own := sorted(key for key in known if key.topic in copied and key not in wanted[name].positions):
+            migration.reporter.warn(
+                f"group {name} has committed in {some_of(own)} here, but not at the source. It continues at those "
+                "offsets, unless you reset them with `barnabas group seek`"
+            )
     commit_groups(client, wanted)
     return wanted
 

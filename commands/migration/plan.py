@@ -106,7 +106,7 @@ def _is_of_provider(name: str) -> bool:
 def plan_topic(name: str, source: TopicFacts | None, existing: TopicFacts | None, cluster_id: str) -> TopicPlan:
     """`cluster_id` is the source's."""
     settings = None if source is None or source.config is None else choose_settings(source.config)
-    if problem := _find_problem(name, source, existing, cluster_id, has_settings=settings is not None):
+    if problem := _find_problem(name, source, existing, cluster_id, settings):
         return TopicPlan(name, Action.REFUSE, source, existing, settings, problem)
     assert source is not None
     if existing is None:
@@ -125,7 +125,7 @@ def advise_starting_over(name: str) -> str:
 
 
 def _find_problem(
-    name: str, source: TopicFacts | None, existing: TopicFacts | None, cluster_id: str, *, has_settings: bool
+    name: str, source: TopicFacts | None, existing: TopicFacts | None, cluster_id: str, settings: ChosenSettings | None
 ) -> str:
     if source is None:
         return (
@@ -135,7 +135,7 @@ def _find_problem(
     if not source.is_readable:
         return "the login may not read it at the source. Allow that, or leave it out with --exclude"
     if existing is None:
-        if has_settings:
+        if settings is not None:
             return ""
         return (
             "its retention and cleanup policy cannot be read at the source. Allow DescribeConfigs there, or first "
@@ -151,9 +151,21 @@ def _find_problem(
                 "was deleted and created again at the source" if is_other_id else "has fewer partitions at the source"
             )
             return f"it {what}. {advise_starting_over(name)}"
-    elif not existing.was_written and source.was_written and existing.partitions > source.partitions:
-        return (
-            f"it has {existing.partitions} partitions here and {source.partitions} at the source, so keys would "
-            f"change their partitions. Delete the empty topic:\n  {command('topic', 'delete', names=[name])}"
-        )
+    elif not existing.was_written and source.was_written:
+        remedy = f"delete the empty topic:\n  {command('topic', 'delete', names=[name])}"
+        if existing.partitions > source.partitions:
+            return (
+                f"it has {existing.partitions} partitions here and {source.partitions} at the source, so keys would "
+                f"change their partitions. To copy it, {remedy}"
+            )
+        # A copy sets all of these, even to their defaults. Filling a finished one would reject its producers.
+        if (
+            settings is not None
+            and existing.config is not None
+            and settings.values.keys() <= existing.config.own.keys()
+        ):
+            return (
+                "it may be a finished copy that applications use, and the source has got its first records since. "
+                f"Leave it out with --exclude, or to copy them, {remedy}"
+            )
     return ""

@@ -88,7 +88,10 @@ def _replica(topic: str, partition: int, context: RequestContext) -> Replica:
         raise ApiError(ErrorCode.INVALID_TOPIC_EXCEPTION)
     if context.node.config.barnabas_read_only:
         raise ApiError(ErrorCode.POLICY_VIOLATION)
-    return context.node.replicas.replica(topic, partition)
+    replica = context.node.replicas.replica(topic, partition)
+    if replica.settings.rules.is_unfinished_copy:
+        raise ApiError(ErrorCode.POLICY_VIOLATION)
+    return replica
 
 
 def _delete_when_idle(deletion: _Deletion, offset: int) -> asyncio.Future[None] | None:

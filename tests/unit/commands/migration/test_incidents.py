@@ -6,6 +6,7 @@ from unittest.mock import patch
 import pytest
 from msgspec.structs import replace
 
+from common.times import time_text
 from config.migration import SOURCE_KEY
 from protocol.errors import ErrorCode
 from protocol.extensions.migration_call import CopyAppend
@@ -13,8 +14,12 @@ from protocol.ids import TopicPartition
 from protocol.messages.alter_configs import AlterConfigsRequest, AlterConfigsResponse
 from protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResponse
 from protocol.messages.fetch import FetchRequest
+from protocol.messages.produce import ProduceResponse
 from protocol.messages.write_txn_markers import WriteTxnMarkersRequest, WriteTxnMarkersResponse
+from protocol.records.builder import build_batch
+from protocol.records.record import Record
 from tests.support.virtual_commands import run_command
+from tests.unit.broker.mini_node import produce_request
 from tests.unit.commands.migration.migration_cluster import KilledError, MigrationCluster, latest_values, read_records
 
 ORDERS = TopicPartition("orders", 0)
@@ -250,5 +255,84 @@ def test_an_older_node_is_refused_even_while_it_is_down():
         await cluster.stop(cluster.nodes[3])
         assert "Node 3 runs Apache Kafka or an older release" in await cluster.fail()
         assert not cluster.settings_of("orders")
+
+    cluster.run(test)
+
+
+@pytest.mark.parametrize("policy", ["delete", "compact"])
+def test_late_records_are_not_called_equal_once_their_offsets_are_gone_here(cluster, policy):
+    async def test():
+        log = add_orders(cluster, cleanup_policy=policy)
+        await cluster.succeed("--finish")
+        log.write(late_ms := cluster.clock.wall_ms(), pairs=[(b"key", b"late")])
+        for _ in range(40):  # The last record is far before the end.
+            log.write(late_ms, producer=1)
+        log.end_transaction(1, False, late_ms)
+        await cluster.configure(2, "orders", {"retention.ms": 1000, "max.compaction.lag.ms": 1000})
+        writer = await cluster.connect(cluster.machines[0])
+        while cluster.leader_log("orders").log_end_offset <= log.end:
+            record = build_batch([Record(0, cluster.clock.wall_ms(), b"key", b"new")])
+            await writer.ask(produce_request({("orders", 0): record}), 9, ProduceResponse)
+        await cluster.until(
+            lambda: all(
+                each.offset < 30 or each.offset >= log.end for each in read_records(cluster.leader_log("orders"))
+            )
+        )
+        done = await cluster.migrate("--check")
+        assert (done.code, done.rows[0]["state"]) == (1, "unverified") and time_text(
+            log.history[30].timestamp
+        ) in done.stderr
+
+    cluster.run(test)
+
+
+def test_records_that_the_source_has_purged_do_not_come_back(cluster):
+    async def test():
+        log = add_orders(cluster)
+        await cluster.succeed()
+        assert (await run_command(cluster, "topic", "trim", "orders", "--before", "10", "--yes")).code == 1
+        log.expire(20)
+        await cluster.succeed()
+        assert cluster.leader_log("orders").log_start_offset == 0
+        await cluster.succeed("--finish")
+        assert cluster.leader_log("orders").log_start_offset == 20
+        cluster.assert_copied("orders")
+
+    cluster.run(test)
+
+
+@pytest.mark.parametrize("group", ["billing", "new"])
+def test_a_finish_after_a_rehearsal_does_not_leave_groups_behind(cluster, group):
+    async def test():
+        add_orders(cluster)
+        cluster.source.groups["billing"] = {ORDERS: 5}
+        await cluster.succeed("--finish", "--force")
+        await cluster.succeed("--finish")
+        cluster.source.groups[group] = {ORDERS: 6}
+        assert f"group {group} is further at the source" in await cluster.fail("--finish")
+
+    cluster.run(test)
+
+
+def test_a_finished_topic_without_records_stays_writable(cluster):
+    async def test():
+        (log,) = cluster.source.add("orders")
+        await cluster.succeed("--finish")
+        await cluster.succeed()
+        fill(cluster, log, 1)
+        assert "may be a finished copy" in await cluster.fail()
+        assert await cluster.produce("orders") == ErrorCode.NONE
+
+    cluster.run(test)
+
+
+def test_the_finish_names_commits_that_only_the_copy_has(cluster):
+    async def test():
+        for log in cluster.source.add("orders", 2):
+            fill(cluster, log)
+        cluster.source.groups["billing"] = {ORDERS: 5}
+        await cluster.succeed()
+        assert (await run_command(cluster, "group", "seek", "billing", "-t", "orders", "--to", "10", "--yes")).code == 0
+        assert "group billing has committed in orders-1 here" in (await cluster.succeed("--finish")).stderr
 
     cluster.run(test)
