@@ -72,9 +72,9 @@ async function keepLive() {
 
 // The rest of the page has changed in a way that this part may contradict. So it says that it is loading again.
 function expire(element, page) {
-  const { version } = page.getElementById(element.id).dataset;
+  const { version, load } = page.getElementById(element.id).dataset;
   if (version === element.dataset.version) return;
-  element.dataset.version = version;
+  Object.assign(element.dataset, { version, load });
   renew(element, page);
   element.dispatchEvent(new Event("expired"));
 }
