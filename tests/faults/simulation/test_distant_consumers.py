@@ -7,7 +7,6 @@ import sys
 import pytest
 
 from broker.metadata.image import ConfigResourceType
-from broker.network.server.response_limit import FIRST_BYTES
 from common.tcp_info import read_tcp_info
 from protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from protocol.messages.share_fetch import ShareFetchRequest, ShareFetchResponse
@@ -99,10 +98,10 @@ def test_every_limited_response_has_a_whole_batch_with_records(partitions, has_s
     assert not read(partitions, (0.05, 1), has_ended, is_compacted=True, has_session=has_session).timeouts
 
 
-def test_a_batch_behind_an_empty_one_does_not_exceed_the_consumers_own_limit():
+def test_a_batch_behind_an_empty_one_is_the_first_and_so_is_sent_whole():
     options = {"is_compacted": True, "partition_max_bytes": 200_000}
     consumer = read([[[None], [500_000]]], (0.05, 1), lambda each: each.response_sizes, **options)
-    assert consumer.response_sizes == [FIRST_BYTES]
+    assert consumer.offsets == [2] and 500_000 < consumer.response_sizes[0] < 500_100
 
 
 def test_the_consumers_own_minimum_holds():
