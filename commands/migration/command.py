@@ -38,7 +38,8 @@ NAMES_MAX: Final = 50
 _TOPIC: Final = (Column("topic"), Column("partitions", is_number=True))
 _RECORDS: Final = Column("records", is_number=True, text=count_text)
 _UNCOPIED: Final = Column("uncopied_offsets", "offsets to copy", is_number=True, text=count_text)
-_PLAN_COLUMNS: Final = (*_TOPIC, Column("action"), _UNCOPIED, Column("settings"), Column("left_out"))
+_SETTINGS: Final = (Column("settings", is_message=True), Column("left_out", is_message=True))
+_PLAN_COLUMNS: Final = (*_TOPIC, Column("action"), _UNCOPIED, *_SETTINGS)
 _COPY_COLUMNS: Final = (*_TOPIC, _RECORDS, Column("bytes", "size", is_number=True, text=size_text), Column("state"))
 _CHECK_COLUMNS: Final = (*_TOPIC, _RECORDS, _UNCOPIED, Column("state"))
 

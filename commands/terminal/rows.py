@@ -68,7 +68,7 @@ class Column(NamedTuple):
     min_width: int = 0
     """The width to which a terminal may shorten the cells. Leave it 0 for numbers, and names that users must type."""
     is_message: bool = False
-    """Whether a cell that does not fit is printed below its row. Such a column must be the last."""
+    """Whether a cell that does not fit is printed below its row. Such columns must come last."""
 
     def title(self) -> str:
         return self.heading or self.key.replace("_", " ")

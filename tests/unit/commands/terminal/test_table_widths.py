@@ -100,6 +100,13 @@ OWN_VALUES = {
     "acl": {"name": "shop.orders.events"},
     "schema": {"level": "BACKWARD_TRANSITIVE"},
     "config": {"result": "set"},
+    "command": {  # migrate topics
+        "action": "leave empty",
+        "state": "unverified",
+        "uncopied_offsets": "123,456,789",
+        "settings": "cleanup.policy=delete, retention.ms=604800000, retention.bytes=-1, max.message.bytes=2097164",
+        "left_out": "confluent.tier.enable=true, segment.bytes=104857600",
+    },
 }
 """The values of commands whose columns mean something else, or have less room."""
 COMPUTED = {
