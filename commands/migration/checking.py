@@ -20,7 +20,7 @@ class Checked(NamedTuple):
     uncopied: Counter[str]
     """The offsets that the source has got since the last run."""
     unverified: set[str]
-    """The finished topics whose problem is only that late records at the source cannot be ruled out."""
+    """The finished topics without a difference in which late records at the source cannot be ruled out."""
 
 
 def review(migration: Migration) -> None:
@@ -63,11 +63,11 @@ def check(migration: Migration) -> Checked:
         else:
             migration.problems[name] = f"it differs ({text}). Check whether a producer still writes to the source"
     unverified = _find_unverified(migration)
-    for name, timestamp in unverified.items():
-        migration.problems[name] = (
-            "the source's last records cannot be compared, because retention or compaction has removed those offsets "
-            f"here. The newest has the time {time_text(timestamp) or 'unknown'}. If that is after the finish, a "
-            "producer has written to the source since"
+    for name, timestamp in sorted(unverified.items()):
+        migration.reporter.warn(
+            f"the source's last records of {name} cannot be compared, because retention or compaction has removed "
+            f"those offsets here. The newest has the time {time_text(timestamp) or 'unknown'}. If that is after the "
+            "finish, a producer has written to the source since"
         )
     records: Counter[str] = Counter()
     for each in comparisons:

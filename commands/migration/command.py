@@ -110,7 +110,7 @@ def _describe(plan: TopicPlan) -> Row:
 
 def _show_plan(migration: Migration, skipped: list[str], form: OutputFormat) -> str:
     uncopied, groups = count_uncopied(migration), read_source_groups(migration)
-    warn_of_retention(migration, groups)
+    warn_of_retention(migration, groups, migration.bounds)
     rows = [
         {
             **_describe(plan),
@@ -141,7 +141,8 @@ def _check(migration: Migration, form: OutputFormat) -> str:
         for name, plan in migration.plans.items()
     ]
     show(rows, _CHECK_COLUMNS, form)
-    return "" if migration.problems else f"Compared {pluralize(records.total(), 'record')}: no difference."
+    result = f"{some_of(sorted(unverified))} could not be verified" if unverified else "no difference"
+    return "" if migration.problems else f"Compared {pluralize(records.total(), 'record')}: {result}."
 
 
 def _copy(migration: Migration, options: argparse.Namespace, reporter: _Reporter, form: OutputFormat) -> str:

@@ -103,16 +103,10 @@ class Destination(Cluster):
 
     def read_ends(self, partitions: Collection[TopicPartition]) -> dict[TopicPartition, CopyResult]:
         """Returns the offsets of unfinished copies, once everything in their logs is committed."""
-        return self.raise_starts(dict.fromkeys(partitions, 0))
-
-    def raise_starts(self, starts: Mapping[TopicPartition, int]) -> dict[TopicPartition, CopyResult]:
-        """Deletes the records of unfinished copies before these offsets, and returns the same as `read_ends`."""
         found: dict[TopicPartition, CopyResult] = {}
         patience = Patience(self.client)
-        while missing := [each for each in starts if each not in found]:
-            results = self.append(
-                {key: CopyAppend(self.topic_ids[key.topic], key.partition, start_offset=starts[key]) for key in missing}
-            )
+        while missing := [each for each in partitions if each not in found]:
+            results = self.append({each: CopyAppend(self.topic_ids[each.topic], each.partition) for each in missing})
             found |= {key: each for key, each in results.items() if not each.error_code}
             if failed := [key for key in missing if key not in found]:
                 if len(failed) < len(missing):

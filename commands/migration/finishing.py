@@ -16,9 +16,9 @@ from commands.migration import activity
 from commands.migration.activity import Activity, Bounds, GroupState
 from commands.migration.cluster import SourceError
 from commands.migration.copying import copy_topics
-from commands.migration.groups import commit_groups, drop_known, find_running, read_groups, read_positions
+from commands.migration.groups import commit_groups, drop_known, find_running, read_groups
 from commands.migration.migration import Migration
-from commands.migration.plan import Action, advise_starting_over
+from commands.migration.plan import Action
 from commands.migration.settings import RETENTION_BYTES, RETENTION_MS
 from common.listing import some_of
 from protocol.ids import TopicPartition
@@ -42,9 +42,9 @@ def _observe(migration: Migration) -> Activity:
 
 def finish(migration: Migration, *, is_forced: bool) -> dict[str, GroupState] | None:
     """Returns the groups whose offsets were copied, or None if a topic has a problem."""
-    _review_finished_groups(migration)
     if migration.problems:
         return None
+    _warn_of_finished_groups(migration)
     # The groups are read before the last records, so that no offset is beyond a snapshot's end.
     observed = _observe(migration)
     quiet_until_s = time.monotonic() + activity.QUIET_S
@@ -61,36 +61,28 @@ def finish(migration: Migration, *, is_forced: bool) -> dict[str, GroupState] | 
         _require_quiet([*activity.find_users(observed), *activity.find_changes(before, observed)])
         _require_complete(migration, observed.bounds)
     groups = _copy_groups(migration, observed.groups, is_forced=is_forced)
-    _follow_starts(migration, observed.bounds)
-    warn_of_retention(migration, observed.groups)
+    warn_of_retention(migration, observed.groups, observed.bounds)
     migration.destination.make_writable([each.name for each in migration.copied])
     return groups
 
 
-def _review_finished_groups(migration: Migration) -> None:
-    """Reports the writable topics in which a group has advanced at the source, as after a rehearsal.
+def _warn_of_finished_groups(migration: Migration) -> None:
+    """Names the groups that are further at the source in a topic that is already writable, as after a rehearsal.
 
     Their offsets are never copied again, because applications may already use them here.
     """
-    if not (names := [each.name for each in migration.select(Action.FINISHED)]):
+    if not (topics := [each.name for each in migration.select(Action.FINISHED)]):
         return
-    groups, _ = read_groups(migration.source, names)
-    for name, known in read_positions(migration.destination.client, groups).items():
-        for key, position in groups[name].positions.items():
-            if key not in known or known[key].offset < position.offset:
-                migration.problems[key.topic] = (
-                    f"it is already finished, but group {name} is further at the source than here. If applications "
-                    f"use the topic here, leave it out with --exclude. {advise_starting_over(key.topic)}"
-                )
-
-
-def _follow_starts(migration: Migration, sources: Mapping[TopicPartition, Bounds]) -> None:
-    """Deletes from the copies what the source has deleted meanwhile, so that purged records do not come back."""
-    copies = migration.destination.read_ends(migration.partitions_of(migration.copied))
-    starts = {key: min(sources[key].start, each.end_offset) for key, each in copies.items()}
-    migration.destination.raise_starts(
-        {key: start for key, start in starts.items() if start > copies[key].start_offset}
-    )
+    ours = read_groups(migration.destination, topics)[0]
+    for name, group in sorted(read_groups(migration.source, topics)[0].items()):
+        known = ours[name].positions if name in ours else {}
+        if behind := {
+            key.topic for key, each in group.positions.items() if key not in known or known[key].offset < each.offset
+        }:
+            migration.reporter.warn(
+                f"group {name} is further at the source than here in {some_of(sorted(behind))}, which was finished "
+                "earlier and gets no offsets now. If that was a rehearsal, delete the copy and start again"
+            )
 
 
 def _require_complete(migration: Migration, sources: Mapping[TopicPartition, Bounds]) -> None:
@@ -122,9 +114,8 @@ def _copy_groups(migration: Migration, groups: Mapping[str, GroupState], *, is_f
         wanted = {
             name: _clamp(group, {key: each.end_offset for key, each in ends.items()}) for name, group in wanted.items()
         }
-    copied = {each.name for each in migration.copied}
-    for name, known in read_positions(client, wanted).items():
-        if own := sorted(key for key in known if key.topic in copied and key not in wanted[name].positions):
+    for name, group in sorted(read_groups(migration.destination, [each.name for each in migration.copied])[0].items()):
+        if own := sorted(group.positions.keys() - (groups[name].positions if name in groups else ())):
             migration.reporter.warn(
                 f"group {name} has committed in {some_of(own)} here, but not at the source. It continues at those "
                 "offsets, unless you reset them with `barnabas group seek`"
@@ -133,15 +124,19 @@ def _copy_groups(migration: Migration, groups: Mapping[str, GroupState], *, is_f
     return wanted
 
 
-def warn_of_retention(migration: Migration, groups: Mapping[str, GroupState]) -> None:
-    """Warns of the unread records that retention may delete from the existing copies after the finish."""
+def warn_of_retention(
+    migration: Migration, groups: Mapping[str, GroupState], sources: Mapping[TopicPartition, Bounds]
+) -> None:
+    """Warns of unread records that retention may delete after the finish, and of purged ones that it will keep."""
     configs = {
         each.name: each.existing.config
         for each in migration.select(Action.RESUME)
         if each.existing is not None and each.existing.config is not None
     }
-    configs = {name: each for name, each in (configs | migration.configs).items() if "delete" in each.policies}
-    ends = migration.destination.read_ends(migration.destination.list_partitions(configs))
+    configs |= migration.configs
+    copies = migration.destination.read_ends(migration.destination.list_partitions(configs))
+    configs = {name: each for name, each in configs.items() if "delete" in each.policies}
+    ends = {key: each for key, each in copies.items() if key.topic in configs}
     bounds = {key: Bounds(each.start_offset, each.end_offset, each.end_offset) for key, each in ends.items()}
     kept_ms = {name: int(each.effective[RETENTION_MS]) for name, each in configs.items()}
     now_ms = migration.read_clock_ms()
@@ -160,6 +155,16 @@ def warn_of_retention(migration: Migration, groups: Mapping[str, GroupState]) ->
     for name, text in activity.find_unread_losses(bounds, kept_starts, groups).items():
         keep = command("topic", "alter", "-c", f"{RETENTION_MS}=-1", "-c", f"{RETENTION_BYTES}=-1", names=[name])
         migration.reporter.warn(f"within minutes of the finish, retention may delete {text}. To keep them:\n  {keep}")
+    # Nothing is deleted here, because the operator may have chosen a longer retention on purpose.
+    if purged := [
+        f"{key} before offset {sources[key].start}"
+        for key, each in sorted(copies.items())
+        if key in sources and kept_starts.get(key, each.start_offset) < min(sources[key].start, each.end_offset)
+    ]:
+        migration.reporter.warn(
+            f"the copies keep records that the source has deleted: {some_of(purged, 50)}. If they must not be read "
+            "again, delete them after the finish with `barnabas topic trim`"
+        )
 
 
 def _clamp(group: GroupState, ends: Mapping[TopicPartition, int]) -> GroupState:

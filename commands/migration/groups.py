@@ -11,12 +11,11 @@ from collections.abc import Collection, Iterator, Mapping
 from client.any_group import find_group, positions_of, set_positions
 from client.client import Client
 from client.errors import DENIED, ClientError, RefusedError, UnsupportedApiError
-from client.groups import SHARE, Group, Listing, Position, commit, list_all_groups, stable_offsets
+from client.groups import SHARE, Group, Listing, commit, list_all_groups, stable_offsets
 from commands.migration.activity import GroupState
 from commands.migration.cluster import Cluster
 from common.listing import some_of
 from protocol.acls import Operation
-from protocol.ids import TopicPartition
 from protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 
 
@@ -73,11 +72,6 @@ def find_running(client: Client, names: Collection[str]) -> list[str]:
     """Returns those of the groups that have members."""
     found = client.map_by_key(lambda name: find_group(client, name), names)
     return sorted(name for name, group in found.items() if group is not None and group.members)
-
-
-def read_positions(client: Client, groups: Mapping[str, GroupState]) -> dict[str, dict[TopicPartition, Position]]:
-    """Returns the positions that the source's groups have at the destination."""
-    return client.map_by_key(lambda name: positions_of(client, name, groups[name].type), groups)
 
 
 def drop_known(client: Client, groups: Mapping[str, GroupState], unused: Collection[str]) -> dict[str, GroupState]:

@@ -279,37 +279,35 @@ def test_late_records_are_not_called_equal_once_their_offsets_are_gone_here(clus
             )
         )
         done = await cluster.migrate("--check")
-        assert (done.code, done.rows[0]["state"]) == (1, "unverified") and time_text(
-            log.history[30].timestamp
-        ) in done.stderr
+        assert (done.code, done.rows[0]["state"]) == (0, "unverified") and "no difference" not in done.stderr
+        assert time_text(log.history[30].timestamp) in done.stderr
 
     cluster.run(test)
 
 
-def test_records_that_the_source_has_purged_do_not_come_back(cluster):
+@pytest.mark.parametrize(("policy", "age_ms"), [("delete", 0), ("compact", 0), ("delete", 7_200_000)])
+def test_records_that_only_the_copy_will_keep_are_named_and_stay(cluster, policy, age_ms):
     async def test():
-        log = add_orders(cluster)
+        log = add_orders(cluster, age_ms, cleanup_policy=policy, retention_ms=3_600_000)
         await cluster.succeed()
         assert (await run_command(cluster, "topic", "trim", "orders", "--before", "10", "--yes")).code == 1
         log.expire(20)
-        await cluster.succeed()
-        assert cluster.leader_log("orders").log_start_offset == 0
-        await cluster.succeed("--finish")
-        assert cluster.leader_log("orders").log_start_offset == 20
-        cluster.assert_copied("orders")
+        for step in ("--dry-run", "--finish"):
+            assert ("orders-0 before offset 20" in (await cluster.succeed(step)).stderr) == (not age_ms)
+        assert age_ms or cluster.leader_log("orders").log_start_offset == 0
 
     cluster.run(test)
 
 
 @pytest.mark.parametrize("group", ["billing", "new"])
-def test_a_finish_after_a_rehearsal_does_not_leave_groups_behind(cluster, group):
+def test_a_finish_after_a_rehearsal_names_the_groups_that_are_behind(cluster, group):
     async def test():
         add_orders(cluster)
         cluster.source.groups["billing"] = {ORDERS: 5}
         await cluster.succeed("--finish", "--force")
-        await cluster.succeed("--finish")
+        assert "is further" not in (await cluster.succeed("--finish")).stderr
         cluster.source.groups[group] = {ORDERS: 6}
-        assert f"group {group} is further at the source" in await cluster.fail("--finish")
+        assert f"group {group} is further at the source" in (await cluster.succeed("--finish")).stderr
 
     cluster.run(test)
 
@@ -326,13 +324,14 @@ def test_a_finished_topic_without_records_stays_writable(cluster):
     cluster.run(test)
 
 
-def test_the_finish_names_commits_that_only_the_copy_has(cluster):
+@pytest.mark.parametrize(("group", "partitions"), [("billing", "orders-1"), ("trial", "orders-0, orders-1")])
+def test_the_finish_names_commits_that_only_the_copy_has(cluster, group, partitions):
     async def test():
         for log in cluster.source.add("orders", 2):
             fill(cluster, log)
         cluster.source.groups["billing"] = {ORDERS: 5}
         await cluster.succeed()
-        assert (await run_command(cluster, "group", "seek", "billing", "-t", "orders", "--to", "10", "--yes")).code == 0
-        assert "group billing has committed in orders-1 here" in (await cluster.succeed("--finish")).stderr
+        assert (await run_command(cluster, "group", "seek", group, "-t", "orders", "--to", "10", "--yes")).code == 0
+        assert f"group {group} has committed in {partitions} here" in (await cluster.succeed("--finish")).stderr
 
     cluster.run(test)
