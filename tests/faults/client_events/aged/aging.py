@@ -189,13 +189,16 @@ class AgingCluster:
         try:
             if profile.policy == "expiring":
                 return sum(each.stat().st_size for each in segments_of(node.data, topic)[1:]) <= RETENTION_BYTES
-            return profile.policy != "deadline" or _has_only_live_keys(load_log(node, topic))
+            return profile.policy != "deadline" or _has_only_live_keys(load_log(node, topic), profile)
         except FileNotFoundError:
             return False
 
 
-def _has_only_live_keys(log):
-    """The last batch of a log may keep its tombstones."""
-    last_offset = max((each.base_offset for each in log.batches), default=0)
+def _has_only_live_keys(log, profile):
+    """The last batch of a log may keep its tombstones. What a repair has appended to it does not count."""
+    batches = [
+        each for each in log.batches if not profile.loses_records or (each.records_count and not each.is_control)
+    ]
+    last_offset = max((each.base_offset for each in batches), default=0)
     older = [(key, value) for offset, (key, value) in log.read().items() if offset < last_offset]
     return len({key for key, value in older if value is not None}) == len(older)
