@@ -1,8 +1,8 @@
 """Copies partitions up to the end that they had when the run began.
 
-Each round fetches from all of the source's leaders, and then appends at all of the destination's. Whatever interrupts
-a partition, it continues as after a restart of the command: from the copy's committed end, and only if the last records
-there still equal the source's.
+Each round appends at all of the destination's leaders, and meanwhile fetches the next batches from all of the source's,
+so that a slow link stays busy. Whatever interrupts a partition, it continues as after a restart of the command: from
+the copy's committed end, and only if the last records there still equal the source's.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 
+from client.batching import run_in_parallel
 from commands.migration.activity import Bounds
 from commands.migration.batches import Chunk, ends_with_skip, rewrite, skip_to
 from commands.migration.checker import Checker, compare_tail
@@ -44,6 +45,7 @@ class Copier:
         self._source, self._destination = source, destination
         self._compacted_there, self._compacted_here = compacted_there, compacted_here
         self._partitions: dict[TopicPartition, _Progress] = {}
+        self._prefetched: list[Fetched] = []
         self._failure = ""
         self.problems: dict[str, str] = {}
         """The topics that cannot be continued, each with the reason and the remedy."""
@@ -80,7 +82,8 @@ class Copier:
     def _copy_round(self, positions: Mapping[TopicPartition, int]) -> bool:
         chunks: dict[TopicPartition, Chunk] = {}
         room = 2 * ROUND_BYTES
-        for fetched in self._source.fetch(positions):
+        ready = [each for each in self._prefetched if positions.get(each.partition) == each.start]
+        for fetched in ready or self._source.fetch(positions):
             key, progress = fetched.partition, self._partitions[fetched.partition]
             if fetched.error_code or _may_be_truncated(fetched, progress.source_epoch):
                 progress.position = None
@@ -89,7 +92,19 @@ class Copier:
                     chunks[key] = rewrite(fetched, is_compacted=key.topic in self._compacted_here, max_bytes=room)
                 room -= len(chunks[key].batches)
         appends = {key: self._build_append(key, positions[key], chunk.batches) for key, chunk in chunks.items()}
-        results = self._append(appends)
+        following = {
+            key: offset
+            for key, each in self._partitions.items()
+            if each.position is not None
+            and (offset := chunks[key].end_offset if key in chunks else each.position) < each.target
+        }
+        results: dict[TopicPartition, CopyResult] = {}
+
+        def prefetch() -> None:
+            self._prefetched = self._source.fetch(following) if following else []
+
+        # Each thread has its own cluster's client.
+        run_in_parallel([lambda: results.update(self._append(appends)), prefetch])
         for key, chunk in chunks.items():
             progress = self._partitions[key]
             if key in results:
@@ -104,6 +119,7 @@ class Copier:
         """Finds and verifies the positions. Returns whether a copy has advanced to the source's start."""
         if not partitions:
             return False
+        self._prefetched = []  # They may be from before the truncation that is about to be looked for.
         ends = self._destination.read_ends(partitions)
         copies = {key: Bounds(each.start_offset, each.end_offset, each.end_offset) for key, each in ends.items()}
         sources = self._source.read_bounds(partitions)
