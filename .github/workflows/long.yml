@@ -27,6 +27,7 @@ jobs:
           - setup-sequences
           - gateway
           - clients
+          - migration
           - zookeeper
           - kafka
           - kafka-oracle

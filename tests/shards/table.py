@@ -18,6 +18,7 @@ LONG_SHARDS = {
     "setup-sequences": ["tests/features/setup/sequences"],
     "gateway": [f"tests/features/{each}" for each in ("console", "gateway", "registry", "rest")],
     "clients": [f"tests/features/{each}" for each in ("clients", "guide", "kerberos", "pytest_plugin")],
+    "migration": ["tests/features/migrate", "tests/unit/commands/migration"],
     "zookeeper": ["tests/features/zookeeper", "tests/features/zookeeper_bridge"],
     "kafka": ["tests/kafka"],
     "kafka-oracle": ["tests/kafka/oracle"],
