@@ -179,7 +179,7 @@ async def read(client: Client, topic: str) -> ReadResult:
         for batch in iter_batches(records, partial_tail=True):
             if not batch.is_valid_crc():
                 return ReadResult(ErrorCode.NONE, values, 1)
-            for record in batch.records():
+            for record in () if batch.is_control else batch.records():
                 assert record.value is not None
                 values[record.offset] = record.value
             offset = batch.next_offset
