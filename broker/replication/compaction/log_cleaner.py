@@ -41,6 +41,7 @@ from protocol.errors import ApiError, StorageError
 from storage.compaction.job import CompactionResult, CompactionStats
 from storage.log import Log
 from storage.log_config import UNLIMITED
+from storage.segment import Segment
 
 if TYPE_CHECKING:
     from broker.replication.replica_manager import ReplicaManager
@@ -146,7 +147,7 @@ class _Inspection:
                 SegmentSummary(
                     each.base_offset,
                     each.size,
-                    each.load_first_timestamp() if has_max_lag else -1,
+                    _find_first_timestamp(each) if has_max_lag else -1,
                     each.largest_timestamp() if has_min_lag else -1,
                 )
                 for each in self._segments
@@ -202,6 +203,12 @@ class _Inspection:
             and log.first_dirty_offset == self._first_dirty_offset
             and _limit(log) >= end_offset
         )
+
+
+def _find_first_timestamp(segment: Segment) -> int:
+    """The empty batch of a repair has no timestamp, and must not exempt later records from max.compaction.lag.ms."""
+    timestamp = segment.load_first_timestamp()
+    return segment.max_timestamp_and_offset()[0] if timestamp < 0 else timestamp
 
 
 def _limit(log: Log) -> int:

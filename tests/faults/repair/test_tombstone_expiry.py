@@ -6,6 +6,7 @@ import logging
 import pytest
 
 from protocol.records.batch import iter_batches
+from protocol.records.builder import build_empty_batch
 from storage.log_config import UNLIMITED
 from tests.faults.repair.cluster import on_cluster
 
@@ -132,3 +133,14 @@ async def test_it_stays_for_its_whole_retention_after_the_machine_has_slept(clus
     await asyncio.sleep(3 * RETENTION_S)
     assert list_holders(cluster) == [1]
     await cluster.until(lambda: not list_holders(cluster), 2 * RETENTION_S)
+
+
+@on_cluster(1)
+async def test_a_segment_that_begins_with_the_empty_batch_of_a_repair_has_the_deadline_too(cluster):
+    await cluster.set({"cleanup.policy": "compact", "max.compaction.lag.ms": 60_000, "min.cleanable.dirty.ratio": 1})
+    log = cluster.log(1)
+    log.append_as_follower(build_empty_batch(0, 4), leader_epoch=0, now_ms=cluster.clock.wall_ms())
+    for value in (b"address", None):
+        assert not await cluster.put(b"customer", value)
+    assert len(log.segments) == 1
+    await cluster.until(lambda: b"address" not in cluster.folder(1).content(), 90)
