@@ -9,15 +9,10 @@ from itertools import pairwise
 from tests.faults.client_events.aged.stored import is_abort_marker
 
 
-def needs_large_fetches(library):
-    """kafka-go never gets past a batch that has lost its last record, if the response has too little of the next."""
-    return library == "kafka-go"
-
-
 def find_readable_start(library, isolation, log, offset):
     """Returns the first offset from `offset` on from which the library can read the rest of the log."""
     if library == "kafka-go":
-        return _skip_to_last(_find_two_empty_batches, log, max(offset, _find_end_of_shortened_batches(log)))
+        return _skip_to_last(_find_two_empty_batches, log, offset)
     if library in ("kafka-python", "aiokafka") and isolation == "read_committed":
         return _skip_to_last(_find_empty_markers, log, offset)
     if library == "KafkaJS" and isolation == "read_committed":
@@ -28,13 +23,6 @@ def find_readable_start(library, isolation, log, offset):
 def _find_two_empty_batches(segment):
     """kafka-go takes the second header for a record, and panics."""
     return [first for first, second in pairwise(segment) if not first.records_count and not second.records_count]
-
-
-def _find_end_of_shortened_batches(log):
-    """kafka-go repeats a fetch forever if the response ends with a compressed batch that has lost its last record."""
-    last_batches = [segment[-1] for segment in log.segments if segment]
-    compressed = [each for each in last_batches if each.compression and each.records_count]
-    return max((each.next_offset for each in compressed if [*each.records()][-1].offset < each.last_offset), default=0)
 
 
 def _find_empty_markers(segment):

@@ -6,7 +6,7 @@ from contextlib import closing
 import pytest
 
 from tests.faults.client_events.aged.aging import WITHOUT_AGING, AgingCluster
-from tests.faults.client_events.aged.known_failures import find_readable_start, needs_large_fetches
+from tests.faults.client_events.aged.known_failures import find_readable_start
 from tests.faults.client_events.aged.profiles import choose_profiles
 from tests.faults.client_events.aged.readers import USUAL_FETCH_BYTES, Consumer, read_logs, running_behind_proxy
 from tests.faults.client_events.aged.stored import load_log
@@ -44,8 +44,7 @@ def choose_consumers(logs, rng):
                 log.topic: find_readable_start(library, isolation, log, offset)
                 for log, offset in zip(logs, offsets, strict=True)
             }
-            limit = USUAL_FETCH_BYTES if needs_large_fetches(library) else fetch_bytes
-            yield Consumer(library, f"{library}-{place}-{isolation}", isolation, limit, starts)
+            yield Consumer(library, f"{library}-{place}-{isolation}", isolation, fetch_bytes, starts)
 
 
 def read_with_all_libraries(node, topics, store, rng):

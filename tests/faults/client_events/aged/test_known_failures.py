@@ -7,7 +7,7 @@ from protocol.records.builder import build_batch
 from protocol.records.compression import CompressionType
 from protocol.records.control import EndTransactionMarker, encode_end_transaction_marker
 from protocol.records.record import Record
-from tests.faults.client_events.aged.known_failures import find_readable_start, needs_large_fetches
+from tests.faults.client_events.aged.known_failures import find_readable_start
 from tests.faults.client_events.aged.readers import USUAL_FETCH_BYTES, Consumer, read_logs, running_behind_proxy
 from tests.faults.client_events.aged.stored import load_log
 from tests.support.cluster import COMBINED, Cluster, running_cluster
@@ -52,19 +52,26 @@ LOGS = {
 }
 """The batches of each segment."""
 FAILURES = [
-    ("KafkaJS", "overlapping-aborts", USUAL_FETCH_BYTES),
-    ("kafka-python", "empty-marker", USUAL_FETCH_BYTES),
-    ("aiokafka", "empty-marker", USUAL_FETCH_BYTES),
-    ("kafka-go", "two-empty-batches", USUAL_FETCH_BYTES),
-    ("kafka-go", "shortened-compressed", USUAL_FETCH_BYTES),
-    ("kafka-go", "shortened", 400),
+    ("KafkaJS", "overlapping-aborts"),
+    ("kafka-python", "empty-marker"),
+    ("aiokafka", "empty-marker"),
+    ("kafka-go", "two-empty-batches"),
 ]
 
 
 @pytest.fixture(scope="module")
 def kafka(tmp_path_factory):
+    yield from serve_logs(tmp_path_factory.mktemp("kafka"), is_kafka=True)
+
+
+@pytest.fixture(scope="module")
+def barnabas(tmp_path_factory):
+    yield from serve_logs(tmp_path_factory.mktemp("barnabas"), is_kafka=False)
+
+
+def serve_logs(directory, is_kafka):
     settings = {"log.retention.ms": "-1", "offsets.topic.replication.factor": "1"}
-    with running_cluster(Cluster(tmp_path_factory.mktemp("kafka"), [COMBINED], settings)) as cluster:
+    with running_cluster(Cluster(directory, [COMBINED], settings)) as cluster:
         (node,) = cluster.brokers
         for topic in LOGS:
             create_topic(node.bootstrap, topic)
@@ -75,24 +82,27 @@ def kafka(tmp_path_factory):
             each.unlink()
         for data in map(b"".join, segments):
             (folder / f"{next(iter_batches(data)).base_offset:020}.log").write_bytes(data)
-    node.is_kafka = True
+    node.is_kafka = is_kafka
     with running_behind_proxy(node) as proxied:
-        wait_until(lambda: all(offset_at(node.bootstrap, each, LATEST) > 0 for each in LOGS), "Kafka serves the logs")
+        wait_until(lambda: all(offset_at(node.bootstrap, each, LATEST) > 0 for each in LOGS), "the logs are served")
         yield proxied
 
 
-@pytest.mark.parametrize(("library", "topic", "fetch_bytes"), FAILURES)
-def test_a_library_fails_on_apache_kafka_where_the_tests_spare_it(kafka, library, topic, fetch_bytes):
-    log = load_log(kafka.node, topic)
-    if fetch_bytes == USUAL_FETCH_BYTES:
-        assert find_readable_start(library, "read_committed", log, 0) > 0
-    else:
-        assert needs_large_fetches(library)
+def read(proxied, library, topic, fetch_bytes=USUAL_FETCH_BYTES):
+    consumer = Consumer(library, f"{library}-{topic}", "read_committed", fetch_bytes, {topic: 0})
+    return read_logs(proxied, [load_log(proxied.node, topic)], [consumer])
 
-    def read(name):
-        consumer = Consumer(name, f"{name}-{library}-{topic}", "read_committed", fetch_bytes, {topic: 0})
-        return read_logs(kafka, [log], [consumer])
 
-    assert not read("librdkafka"), "the log is valid"
-    (problem,) = read(library)
+@pytest.mark.parametrize(("library", "topic"), FAILURES)
+def test_a_library_fails_on_apache_kafka_where_the_tests_spare_it(kafka, library, topic):
+    assert find_readable_start(library, "read_committed", load_log(kafka.node, topic), 0) > 0
+    assert not read(kafka, "librdkafka", topic), "the log is valid"
+    (problem,) = read(kafka, library, topic)
+    assert "correct records" in problem.text
+
+
+@pytest.mark.parametrize(("topic", "fetch_bytes"), [("shortened-compressed", USUAL_FETCH_BYTES), ("shortened", 400)])
+def test_kafka_go_gets_past_a_batch_without_its_last_record_only_here(kafka, barnabas, topic, fetch_bytes):
+    assert not read(barnabas, "kafka-go", topic, fetch_bytes)
+    (problem,) = read(kafka, "kafka-go", topic, fetch_bytes)
     assert "correct records" in problem.text
