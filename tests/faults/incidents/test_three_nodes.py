@@ -18,8 +18,12 @@ def cluster(tmp_path_factory):
 
 @contextmanager
 def kill_machines(hosts):
+    # Otherwise a controller that is killed last could still fence the first machine.
+    for each in hosts:
+        each.network.cut_off(each.id)
     for each in hosts:
         each.victim.kill()
+    hosts[0].network.heal()
     try:
         yield
     finally:
