@@ -102,7 +102,8 @@ def test_a_plain_start_prints_addresses_suggestions_and_warnings(tmp_path: Path)
 
 
 @pytest.mark.extended
-def test_a_groups_tables_fit_a_terminal_and_the_list_has_the_lag(node):
+def test_a_groups_tables_fit_a_terminal_and_the_list_has_the_lag(own_node):
+    node = own_node  # On a shared one, `top` would fill the screen with the topics of other tests.
     group, topic, run = "terminal.billing-invoice-writer", "terminal.orders.payment-events", Commands(node.bootstrap)
     run.text(f"topic create {topic} -p 1")
     produce(node.bootstrap, topic, [b"x"] * 7)
