@@ -15,9 +15,9 @@ from confluent_kafka import Consumer, Producer
 from credentials.outgoing import Outgoing
 from tests.support.certificates import Authority, chain_of
 from tests.support.java_tools import attempt, run
-from tests.support.kafka_commands import output
+from tests.support.kafka_commands import Commands, output
 from tests.support.key_stores import PASSWORD, key_store, properties_of, trust_store
-from tests.support.librdkafka import produce
+from tests.support.librdkafka import produce, read_all
 from tests.support.node import BarnabasNode, running_node
 from tests.support.waiting import DEADLINE_MS, DEADLINE_S, wait_until
 
@@ -140,3 +140,10 @@ def test_certificates_are_renewed_while_the_node_runs(
     wait_until(lambda: "listener SSL: keys and certificates are renewed" in secured.log_text())
     assert PASSWORD not in secured.log_text() and "other-secret" not in secured.log_text()
     test_barnabas_commands_work_over_tls(secured, directory)
+
+
+def test_migrate_topics_logs_in_at_the_source_with_a_certificate(secured, directory, own_node):
+    commands, source = Commands(own_node.bootstrap), f"--from {secured.bootstrap} --from-config"
+    (copied,) = commands.rows(f"migrate topics {TOPIC} {source} {directory / 'client.properties'}")
+    values = [each.value for each in read_all(own_node.bootstrap, TOPIC)]
+    assert values[: len(OLD)] == OLD and len(values) == copied["records"]
