@@ -1,4 +1,4 @@
-"""Generates the tables of `bench.run` in the README, docs/reference/performance.md and bench/RESULTS.md."""
+"""Generates the README's table, and those of `bench.run` in docs/reference/performance.md and bench/RESULTS.md."""
 
 from __future__ import annotations
 
@@ -12,7 +12,8 @@ from bench.fleet import figures as fleet
 from bench.fleet.page import DATA as FLEET_DATA
 from bench.fleet.page import by_server
 from bench.generated_rows import GENERATED_ROWS
-from bench.pages import FURTHER_RESULTS, NOT_MEASURED, PERFORMANCE, Section, wrap
+from bench.operations.page import DATA as OPERATIONS_DATA
+from bench.pages import FURTHER_RESULTS, NOT_MEASURED, PERFORMANCE, ROOT, Section, wrap
 from bench.results import Results, describe_conditions, median_and_spread, server_title, three_digits
 from bench.row import Row
 from bench.rows import ROWS, START
@@ -21,6 +22,8 @@ from bench.tool_rows import READ_RATE, TOOL_ROWS, WRITE_RATE
 
 _README = Path("README.md")
 _WITH_OWN_TABLE = (*TOOL_ROWS, *GENERATED_ROWS)
+_RESTARTS = "restarts"
+_CRASH = "start after a crash, with 4,000 partitions"
 
 
 class _Headline(NamedTuple):
@@ -36,6 +39,7 @@ class _Headline(NamedTuple):
 _HEADLINES = (
     _Headline("start of an empty node", "ms", START.name, "start"),
     _Headline("its idle memory", "MB", START.name, "idle memory"),
+    _Headline(_CRASH, "s", _RESTARTS, _CRASH),
     _Headline("one fast producer, without TLS", "records/s", TOOL_ROWS[0].name, WRITE_RATE),
     _Headline("one fast consumer, without TLS", "records/s", TOOL_ROWS[0].name, READ_RATE),
     _Headline("many clients: CPU time", "% of a core", fleet.STEADY, fleet.CPU),
@@ -56,14 +60,18 @@ def sections(results: Results) -> list[Section]:
                 found.append(Section(PERFORMANCE, name, table, conditions))
             else:
                 found.append(Section(FURTHER_RESULTS, name, f"{table}\n\n{wrap(conditions)}"))
-    return [*found, comparison(results, Results(FLEET_DATA))]
+    return [*found, comparison(results, Results(FLEET_DATA), Results(ROOT / OPERATIONS_DATA))]
 
 
-def comparison(results: Results, fleet_results: Results) -> Section:
+def write_readme() -> None:
+    comparison(Results(), Results(FLEET_DATA), Results(ROOT / OPERATIONS_DATA)).write()
+
+
+def comparison(results: Results, fleet_results: Results, operations: Results) -> Section:
     """Returns the README's table, with the headline figures that have been measured."""
     lines, conditions = [], []
     for title, unit, row, figure in _HEADLINES:
-        stored = fleet_results if row == fleet.STEADY else results
+        stored = {fleet.STEADY: fleet_results, _RESTARTS: operations}.get(row, results)
         if row in stored and figure in stored.figures(row, "kafka"):
             ours, theirs = (stored.median(row, server, figure) for server in (BARNABAS, KAFKA))
             ratio = compare(by_server(stored.measured(row), figure), KAFKA)
@@ -79,7 +87,8 @@ def comparison(results: Results, fleet_results: Results) -> Section:
     cores = " and ".join(sorted({str(each.cores) for each in conditions}))
     note = (
         f"These are medians for one node, which shares {cores} cores with its clients. Records of the fast clients "
-        f"have 1 KB. {_describe_fleet(fleet_results)}Kafka's memory follows from its heap of 1 GB. "
+        f"have 1 KB. {_describe_fleet(fleet_results)}Kafka's memory follows from its heap of 1 GB, and after a crash "
+        "it waits for its old session to expire. "
         "[Performance](docs/reference/performance.md) has more figures, and the cases in which Apache Kafka is faster."
     )
     table = "\n".join((f"| | Barnabas | {kafka} | ratio |", "|---|---:|---:|---:|", *lines))

@@ -71,8 +71,9 @@ def publish(scenario: str, conditions: Conditions, columns: Columns) -> None:
     results = Results(page.DATA)
     results.put(scenario, conditions, by_figure(columns))
     results.save()
-    for section in *page.sections(results), headline.comparison(Results(), results):
+    for section in page.sections(results):
         section.write()
+    headline.write_readme()
 
 
 def _format_columns(scenario: str, columns: Columns) -> str:

@@ -165,11 +165,14 @@ def test_a_mean_whose_control_fails_is_not_published():
 
 
 def test_the_readme_compares_the_figures_that_are_measured(tmp_path):
-    stored, of_fleet = Results(tmp_path / "results.json"), Results(tmp_path / "fleet.json")
-    assert headline.comparison(stored, of_fleet).text == NOT_MEASURED
+    stored, of_fleet, operations = (Results(tmp_path / f"{name}.json") for name in ("results", "fleet", "operations"))
+    assert headline.comparison(stored, of_fleet, operations).text == NOT_MEASURED
     conditions = Conditions("2026-01-01 00:00", "abc", 3, 1, "3.11", "4.4.0", 2, 0.1)
     stored.put(START.name, conditions, {"barnabas": {"start": [1, 2, 9]}, "kafka": {"start": [8]}})
-    table = headline.comparison(stored, of_fleet).text
+    crash = "start after a crash, with 4,000 partitions"
+    operations.put("restarts", conditions, {"barnabas": {crash: [3]}, "kafka": {crash: [15]}})
+    table = headline.comparison(stored, of_fleet, operations).text
+    assert f"| {crash} | 3 s | 15 s | 0.20 |" in table
     assert "| start of an empty node | 2 ms | 8 ms | 0.25 |" in table
     assert "idle memory" not in table and "any clients" not in table
 
